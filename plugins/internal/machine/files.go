@@ -3,12 +3,13 @@ package machine
 import (
 	"fmt"
 	"io/fs"
-	"net/url"
 	"os"
 	"path"
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 )
@@ -21,40 +22,32 @@ type placement struct {
 }
 
 // placements returns the local files that an entry's source matches, like k0sctl does. The source is a file, a directory or a
-// pattern. Files keep their path relative to the directory, or relative to the part of the pattern without wildcards.
+// pattern, such as certs/**/*.{crt,key}. Files keep their path relative to the directory, or relative to the part of the pattern
+// without wildcards.
 func placements(f *config.UploadFile) ([]placement, error) {
-	matches, err := filepath.Glob(f.Source)
-	if err != nil {
-		return nil, fmt.Errorf("file %q: %s isn't a valid pattern: %w", f.Name, f.Source, err)
+	base, pattern := doublestar.SplitPattern(filepath.ToSlash(f.Source))
+	var matches []string
+	info, err := os.Stat(f.Source)
+	switch {
+	case err != nil:
+		matches, err = doublestar.Glob(os.DirFS(base), pattern, doublestar.WithFilesOnly())
+	case info.IsDir():
+		base = f.Source
+		matches, err = doublestar.Glob(os.DirFS(base), "**", doublestar.WithFilesOnly())
+	default: // its name may contain wildcards
+		base, matches = filepath.Dir(f.Source), []string{filepath.Base(f.Source)}
 	}
-	base := filepath.Dir(f.Source)
-	switch info, err := os.Stat(f.Source); {
-	case err == nil && info.IsDir():
-		matches, base = []string{f.Source}, f.Source
-	case err == nil:
-		matches = []string{f.Source}
-	default:
-		for strings.ContainsAny(base, `*?[\`) {
-			base = filepath.Dir(base)
-		}
+	if err != nil {
+		return nil, fmt.Errorf("file %q: finding %s: %w", f.Name, f.Source, err)
 	}
 	var list []placement
 	for _, match := range matches {
-		err := filepath.WalkDir(match, func(name string, _ fs.DirEntry, err error) error {
-			if err != nil {
-				return err
-			}
-			info, err := os.Stat(name) // follows symbolic links
-			if err != nil || info.IsDir() {
-				return err
-			}
-			relative, err := filepath.Rel(base, name)
-			list = append(list, placement{name, destination(f, filepath.ToSlash(relative)), info.Mode().Perm()})
-			return err
-		})
+		name := filepath.Join(base, filepath.FromSlash(match))
+		info, err := os.Stat(name)
 		if err != nil {
 			return nil, fmt.Errorf("file %q: %w", f.Name, err)
 		}
+		list = append(list, placement{name, destination(f, match), info.Mode().Perm()})
 	}
 	switch {
 	case len(list) == 0:
@@ -75,11 +68,8 @@ func destination(f *config.UploadFile, relative string) string {
 
 // downloaded returns the path at which a host saves a URL.
 func downloaded(f *config.UploadFile) string {
-	name := f.Name
-	if u, err := url.Parse(f.Source); name == "" && err == nil {
-		name = path.Base(u.Path)
-	}
-	return destination(f, name)
+	source, _, _ := strings.Cut(f.Source, "?")
+	return destination(f, path.Base(source))
 }
 
 // destinations returns the paths of an entry's files on the host, for messages.

@@ -38,7 +38,7 @@ func TestDestinations(t *testing.T) {
 		"data with name":                      {&config.UploadFile{Data: "x", Name: "motd", DstDir: "/etc"}, "/etc/motd"},
 		"dst and dstDir":                      {&config.UploadFile{Data: "x", Dst: "/etc/motd", DstDir: "/tmp"}, "/etc/motd"},
 		"URL":                                 {&config.UploadFile{Source: "https://x.example/a/b.tar?x=/y", DstDir: "/d"}, "/d/b.tar from https://x.example/a/b.tar"},
-		"URL with name":                       {&config.UploadFile{Source: "https://x.example/a/b.tar", Name: "c", DstDir: "/d"}, "/d/c from https://x.example/a/b.tar"},
+		"URL with name":                       {&config.UploadFile{Source: "https://x.example/a/b.tar", Name: "c", DstDir: "/d"}, "/d/b.tar from https://x.example/a/b.tar"},
 		"file":                                {&config.UploadFile{Source: dir + "/a.tar", DstDir: "/d"}, "/d/a.tar"},
 		"file with dst":                       {&config.UploadFile{Source: dir + "/a.tar", Dst: "/d/x"}, "/d/x"},
 		"symbolic link":                       {&config.UploadFile{Source: dir + "/link", DstDir: "/d"}, "/d/link"},
@@ -46,10 +46,12 @@ func TestDestinations(t *testing.T) {
 		"directory keeps its layout":          {&config.UploadFile{Source: dir + "/sub", DstDir: "/d"}, "/d/d.tar, /d/deep/e.tar"},
 		"pattern":                             {&config.UploadFile{Source: dir + "/[ab].tar", DstDir: "/d"}, "/d/a.tar, /d/b.tar"},
 		"pattern in a directory's name":       {&config.UploadFile{Source: dir + "/s*/d.tar", DstDir: "/d"}, "/d/sub/d.tar"},
+		"pattern for all directories":         {&config.UploadFile{Source: dir + "/**/{a,e}.tar", DstDir: "/d"}, "/d/a.tar, /d/sub/deep/e.tar"},
+		"pattern that matches a directory":    {&config.UploadFile{Source: dir + "/[cs]*", DstDir: "/d"}, "/d/c.txt"},
 		"pattern with one match and dst":      {&config.UploadFile{Source: dir + "/a*", Dst: "/d/x"}, "/d/x"},
 		"pattern with two matches and dst":    {&config.UploadFile{Name: "n", Source: dir + "/[ab].tar", Dst: "/d/x"}, `file "n": `},
 		"missing file":                        {&config.UploadFile{Name: "n", Source: dir + "/none", DstDir: "/d"}, `file "n": ` + dir + "/none"},
-		"invalid pattern":                     {&config.UploadFile{Name: "n", Source: dir + "/[", DstDir: "/d"}, `file "n": ` + dir + "/[ isn't a valid pattern"},
+		"invalid pattern":                     {&config.UploadFile{Name: "n", Source: dir + "/[", DstDir: "/d"}, `file "n": finding ` + dir + "/["},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := destinations(c.file)

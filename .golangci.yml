@@ -114,7 +114,7 @@ linters:
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/ha, desc: commands import plugins/internal}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers, desc: commands import plugins/internal}
-        # In plugins/internal, syncerinstall and operation import loadbalancer and controlplane, which import machine.
+        # In plugins/internal, imports go this way: operation → syncerinstall → loadbalancer → controlplane → machine.
         machine:
           files: ["**/plugins/internal/machine/**"]
           deny:
@@ -125,23 +125,18 @@ linters:
         loadbalancer:
           files: ["**/plugins/internal/loadbalancer/**"]
           deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane, desc: callers pass the backend servers}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it imports loadbalancer}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports loadbalancer}
         controlplane:
           files: ["**/plugins/internal/controlplane/**"]
           deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer, desc: callers pass it the backend servers}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer, desc: it imports controlplane}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it imports controlplane}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports controlplane}
         syncerinstall:
           files: ["**/plugins/internal/syncerinstall/**"]
           deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: commands import both}
-        operation:
-          files: ["**/plugins/internal/operation/**"]
-          deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: commands import both}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports syncerinstall}
   exclusions:
     rules:
       - path: _test\.go

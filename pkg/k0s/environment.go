@@ -59,27 +59,6 @@ fi`, EnvironmentPath, units+service+dropIns, units+service+dropIn, service)
 // unitVariable matches an environment variable in a unit, in the format of `k0s install --env`.
 const unitVariable = `^Environment="\([A-Za-z0-9_]*\)=\(.*\)"$`
 
-// ShowsEnvironment reports whether the service's unit contains environment variables, where every user can read them.
-func (n *Node) ShowsEnvironment(ctx context.Context, service string) (bool, error) {
-	out, err := n.Machine.Output(ctx, "if grep -qs '"+unitVariable+"' "+units+service+".service; then echo yes; fi", nil)
-	if err != nil {
-		return false, fmt.Errorf("looking for environment variables in k0s's systemd unit: %w", err)
-	}
-	return strings.TrimSpace(out) == "yes", nil
-}
-
-// HideEnvironment moves the variables from the unit to EnvironmentPath. It doesn't restart the service.
-func (n *Node) HideEnvironment(ctx context.Context, service string) error {
-	command := fmt.Sprintf(`(umask 077 && sed -n 's/%[1]s/\1="\2"/p' %[2]s >>%[3]s) &&
-{ %[4]s
-} && sed -i '/%[1]s/d' %[2]s && systemctl daemon-reload`, unitVariable, units+service+".service", EnvironmentPath,
-		useEnvironment(service))
-	if _, err := n.Machine.Output(ctx, command, nil); err != nil {
-		return fmt.Errorf("moving environment variables from k0s's systemd unit to %s: %w", EnvironmentPath, err)
-	}
-	return nil
-}
-
 // Environment returns the environment variables of the service. Those from `k0s install --env` are in its unit.
 func (n *Node) Environment(ctx context.Context, service string) (map[string]string, error) {
 	out, err := n.Machine.Output(ctx, "cat "+EnvironmentPath+" 2>/dev/null; sed -n 's/"+unitVariable+"/\\1=\"\\2\"/p' "+units+service+

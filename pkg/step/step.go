@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
+	"slices"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -153,5 +155,57 @@ func SkipIfNone[T any](list func() []T, reason string) func(context.Context) (st
 			return reason, nil
 		}
 		return "", nil
+	}
+}
+
+// Index returns the position of the step with this ID, or -1.
+func Index(steps []Step, id string) int {
+	return slices.IndexFunc(steps, func(s Step) bool { return s.ID == id })
+}
+
+// Together returns a step that runs two independent steps at the same time. It has the ID of the first one. Both need Skip and Detail, and
+// can't have Undo. If one fails, the other one still finishes.
+func Together(title string, first, second Step) Step {
+	var due []Step // set by Skip
+	return Step{
+		ID:    first.ID,
+		Title: title,
+		Skip: func(ctx context.Context) (string, error) {
+			var reasons []string
+			due = nil
+			for _, s := range []Step{first, second} {
+				reason, err := s.Skip(ctx)
+				if err != nil {
+					return "", err
+				}
+				if reasons = append(reasons, reason); reason == "" {
+					due = append(due, s)
+				}
+			}
+			if len(due) > 0 {
+				return "", nil
+			}
+			return reasons[0], nil
+		},
+		Detail: func(ctx context.Context) ([]string, error) {
+			var all []string
+			for _, s := range due {
+				lines, err := s.Detail(ctx)
+				if err != nil {
+					return nil, err
+				}
+				all = append(all, lines...)
+			}
+			return all, nil
+		},
+		Run: func(ctx context.Context) error {
+			errs := make([]error, len(due))
+			var running sync.WaitGroup
+			for i, s := range due {
+				running.Go(func() { errs[i] = s.Run(ctx) })
+			}
+			running.Wait()
+			return errors.Join(errs...)
+		},
 	}
 }

@@ -154,3 +154,29 @@ func TestClosedOutputDoesntStopRun(t *testing.T) {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
+
+func TestTogether(t *testing.T) {
+	meet, failure := make(chan struct{}), errors.New("no space left")
+	part := func(reason string, run func() error) Step {
+		return Step{
+			Skip: func(context.Context) (string, error) { return reason, nil },
+			Run:  func(context.Context) error { return run() },
+		}
+	}
+	done := part("already installed", func() error { return errors.New("a skipped step ran") })
+	for name, c := range map[string]struct {
+		first, second Step
+		reason        string
+		err           error
+	}{
+		"both run at the same time": {part("", func() error { meet <- struct{}{}; return failure }), part("", func() error { <-meet; return nil }), "", failure},
+		"one is done":               {done, part("", func() error { return nil }), "", nil},
+		"both are done":             {done, done, "already installed", nil},
+	} {
+		s := Together("Install", c.first, c.second)
+		reason, _ := s.Skip(t.Context())
+		if err := s.Run(t.Context()); reason != c.reason || !errors.Is(err, c.err) {
+			t.Errorf("%s: got %q, %v", name, reason, err)
+		}
+	}
+}

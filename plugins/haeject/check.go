@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -108,8 +108,9 @@ func (l *removal) checkPair(cp *controlplane.ControlPlane) error {
 func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation, s etcd.State) []error {
 	op.LoadBalancer.TolerateFailed(ctx)
 	problems := append(l.checkRemaining(ctx, op.ControlPlane, s), l.checkHost(ctx, op)...)
-	problems = append(problems, external.CheckForwarding(ctx, op.ControlPlane)...)
-	return append(problems, op.LoadBalancer.CheckRunning(ctx, op.ControlPlane.CA(), l.alongside(op.ControlPlane.ReservedServers))...)
+	problems = append(problems, loadbalancer.CheckForwarding(ctx, op.ControlPlane)...)
+	servers := loadbalancer.With(op.ControlPlane.ReservedServers, l.stillServing()...)
+	return append(problems, op.LoadBalancer.CheckRunning(ctx, op.ControlPlane.CA(), servers)...)
 }
 
 // judge returns the reasons why it isn't safe to remove the member now, such as an unhealthy etcd or a k0s upgrade in progress.

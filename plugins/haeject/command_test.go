@@ -59,15 +59,15 @@ func TestHelp(t *testing.T) {
 // This order keeps etcd's quorum and prevents failed requests. Only the objects contain a dead host's name, so they're deleted
 // last.
 func TestOrder(t *testing.T) {
-	remove := []string{"check-removal", "announce-removal", "drain-haproxy", "drain-node", "remove-member", "close-connections", "reset"}
-	join := []string{"join", "add-to-haproxy"}
-	end := []string{"remove-from-haproxy", "delete-objects"}
+	remove := []string{"check-removal", "announce-removal", "drain-load-balancer", "drain-node", "remove-member", "close-connections", "reset"}
+	join := []string{"join", "add-to-load-balancer"}
+	end := []string{"remove-from-load-balancer", "delete-objects"}
 	w := newWorld(t)
 	l := w.find(removalOptions{Controller: "cp3", ReplacedBy: new(Replacement)})
 	steptest.Order(t, steps(w.op, l), slices.Concat(remove, end)...)
-	steptest.Order(t, replacementSteps(w.op, l), slices.Concat(join, remove, end)...)
+	steptest.Order(t, l.withJoin(w.op, steps(w.op, l)), slices.Concat(join, remove, end)...)
 	l.first = true
-	steptest.Order(t, replacementSteps(w.op, l), slices.Concat(remove, join, end)...)
+	steptest.Order(t, l.withJoin(w.op, steps(w.op, l)), slices.Concat(remove, join, end)...)
 }
 
 func TestInvalidCommandLines(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -78,12 +79,15 @@ func removeBackups(title string, l *removal) step.Step {
 	}
 }
 
-// removeFromHAProxy removes the controller's servers from every HAProxy. The other servers are those that remain.
-func removeFromHAProxy(title string, lb *loadbalancer.LoadBalancer, l *removal, remaining loadbalancer.Servers) step.Step {
-	s := loadbalancer.Configure("remove-from-haproxy", title, lb, remaining, nil)
+// removeFromLoadBalancer removes the controller's servers from the load balancer.
+func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *controlplane.ControlPlane, l *removal) step.Step {
+	s := loadbalancer.Remove(title, lb, cp, l.target(), cp.ReservedServers)
+	if len(lb.Hosts) == 0 {
+		return s
+	}
 	skip, detail := s.Skip, s.Detail
 	s.Skip = func(ctx context.Context) (string, error) {
-		if l.joinsBeforeRemoval() > 0 && len(lb.Hosts) > 0 {
+		if l.joinsBeforeRemoval() > 0 {
 			return "", nil // a dry run: its servers stay until the replacement has joined
 		}
 		return skip(ctx)

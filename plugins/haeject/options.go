@@ -116,9 +116,9 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	find, runbook := check, steps
+	find := check
 	if o.ReplacedBy != nil {
-		find, runbook = checkReplacement, replacementSteps
+		find = checkReplacement
 	}
 	l, err := find(ctx, op, o.removalOptions)
 	if err != nil {
@@ -127,5 +127,9 @@ func (o *Options) Run(ctx context.Context) error {
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return l.confirm(ctx, op.ControlPlane, confirmer)
 	}
-	return op.Run(ctx, runbook(op, l), confirm, func(out io.Writer, result step.Result) { l.summary(out, op, result) })
+	list := steps(op, l)
+	if o.ReplacedBy != nil {
+		list = l.withJoin(op, list)
+	}
+	return op.Run(ctx, list, confirm, func(out io.Writer, result step.Result) { l.summary(out, op, result) })
 }

@@ -323,13 +323,10 @@ func (l *removal) joinsBeforeRemoval() int {
 	return l.pendingJoins()
 }
 
-// alongside adds the controller to HAProxy's servers while its replacement joins.
-func (l *removal) alongside(servers loadbalancer.Servers) loadbalancer.Servers {
-	return func() ([]haproxy.Server, bool) {
-		list, complete := servers()
-		if l.ReplacedBy != nil && !l.first && !l.removed && l.host != nil {
-			list = append(list, haproxy.Server{Name: l.name(), Address: l.host.Address, Active: true})
-		}
-		return list, complete
+// stillServing returns the controller's server if it receives traffic while its replacement joins.
+func (l *removal) stillServing() []haproxy.Server {
+	if l.ReplacedBy == nil || l.first || l.host == nil {
+		return nil
 	}
+	return []haproxy.Server{{Name: l.name(), Address: l.host.Address, Active: true}}
 }

@@ -108,19 +108,16 @@ func TestInvalidReplacement(t *testing.T) {
 func TestReplacedControllerKeepsReceivingTraffic(t *testing.T) {
 	for name, c := range map[string]struct {
 		change       []func(w *world)
-		removed      bool
 		members, all string
 	}{
-		"healthy":         {nil, false, "cp1, cp2, cp3", "cp1, cp2, cp4, cp3"},
-		"already removed": {nil, true, "cp1, cp2", "cp1, cp2, cp4"},
-		"unreachable":     {[]func(*world){dead("10.10.2.2")}, false, "cp1, cp2", "cp1, cp2, cp4"},
+		"healthy":     {nil, "cp1, cp2, cp3", "cp1, cp2, cp4, cp3"},
+		"unreachable": {[]func(*world){dead("10.10.2.2")}, "cp1, cp2", "cp1, cp2, cp4"},
 	} {
 		w, r := newReplacementWorld(t, "cp3", c.change...)
 		l, _ := checkReplacement(t.Context(), w.op, r) // fails, because the fake hosts have no API servers and no HAProxy
-		l.removed = c.removed
 		list := func(servers loadbalancer.Servers) string {
 			var names []string
-			all, _ := l.alongside(servers)()
+			all, _ := loadbalancer.With(servers, l.stillServing()...)()
 			for _, s := range all {
 				names = append(names, s.Name)
 			}
@@ -140,15 +137,15 @@ func TestDryRunCountsTheReplacement(t *testing.T) {
 		want   map[string]string
 	}{
 		"cp1": {one, map[string]string{
-			"remove-member":       "remove cp1 (a1) from etcd; root@10.10.0.2:22: stop and disable k0s",
-			"move-leader":         "from cp1 (a1) to the new member",
-			"remove-from-haproxy": "root@10.10.4.10:22: remove cp1",
+			"remove-member":             "remove cp1 (a1) from etcd; root@10.10.0.2:22: stop and disable k0s",
+			"move-leader":               "from cp1 (a1) to the new member",
+			"remove-from-load-balancer": "root@10.10.4.10:22: remove cp1",
 		}},
 		"cp2": {twoMembers, map[string]string{"remove-member": "root@10.10.1.2:22: stop and disable k0s; remove cp2 (b2) from etcd"}},
 	} {
 		w, r := newReplacementWorld(t, controller, c.change)
 		l, _ := checkReplacement(t.Context(), w.op, r) // fails, because the fake hosts have no API servers and no HAProxy
-		for _, s := range replacementSteps(w.op, l) {
+		for _, s := range l.withJoin(w.op, steps(w.op, l)) {
 			want := c.want[s.ID]
 			if want == "" {
 				continue

@@ -131,7 +131,7 @@ func TestLoadBalancerFlag(t *testing.T) {
 // Join tokens and kubeconfigs contain the load balancer's address, so HAProxy has to work first.
 func TestOrder(t *testing.T) {
 	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, steps(op, new(machine.Release), new(syncerinstall.Installation), kubeconfig{}), "install-haproxy", "configure-haproxy", "start-first", "join", "add-to-haproxy", "verify")
+	steptest.Order(t, steps(op, new(machine.Release), new(syncerinstall.Installation), kubeconfig{}), "install-k0s", "start-first", "configure-load-balancer", "await-api", "join", "add-to-load-balancer", "verify")
 }
 
 func TestSummary(t *testing.T) {

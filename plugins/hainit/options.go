@@ -12,7 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
@@ -92,7 +92,7 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 	problems = append(problems, lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))...)
 	problems = append(problems, op.CheckRoutes(ctx)...)
 	problems = append(problems, checkAddress(ctx, cp, lb, op.Hosts())...)
-	problems = append(problems, external.Check(ctx, cp, op.Hosts(), false)...)
+	problems = append(problems, loadbalancer.CheckPorts(ctx, cp, op.Hosts(), false)...)
 	problems = append(problems, k.check(cp)...)
 	syncer, found := syncerinstall.Check(ctx, cp, lb, op.Hosts())
 	problems = append(problems, found...)

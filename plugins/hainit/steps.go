@@ -3,39 +3,36 @@ package hainit
 import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
-// steps returns the steps in the order in which they run. HAProxy comes before the control plane, because join tokens and
-// kubeconfigs contain its address.
+// steps returns the steps in the order in which they run. The load balancer is set up while the first controller starts. The other
+// hosts need it, because join tokens contain its address.
 func steps(op *operation.Operation, release *machine.Release, syncer *syncerinstall.Installation, k kubeconfig) []step.Step {
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	return []step.Step{
 		machine.Prepare("Set hostnames and copy files", s, hosts),
 		machine.RunHooks(`Run "before" hooks`, s, hosts, "before"),
-		loadbalancer.Install("Install HAProxy", lb),
+		step.Together("Install k0s and packages", machine.InstallK0s("", s, release), loadbalancer.Install(lb)),
 		loadbalancer.AllowHAProxy("Allow HAProxy in SELinux and firewalld", lb),
-		machine.InstallK0s("Install the k0s binary", s, release),
 		syncerinstall.InstallHelper("Install the syncer helper", syncer),
-		loadbalancer.Configure("configure-haproxy", "Configure HAProxy", lb, cp.ReservedServers, nil),
+		controlplane.Start("Start the first controller", cp),
+		loadbalancer.Add("configure-load-balancer", "Configure the load balancer", lb, cp, cp.ReservedServers, nil),
 		loadbalancer.Retire("Stop keepalived on removed load balancers", op.FormerBalancers),
 		loadbalancer.AssignAddress("Assign the virtual address", lb),
-		controlplane.Start("Start the first controller", cp),
-		external.Add("add-first-to-load-balancer", "Add the first controller to the load balancer", cp, cp.ReservedServers),
+		controlplane.AwaitAPI("Wait for the first controller", cp),
 		addExternalAddress("Add externalAddress to running controllers", cp, lb, hosts),
 		repairService("Point kubernetes.default at the load balancer", cp),
 		loadbalancer.IssueCertificate("Issue the health check certificate", lb, cp.HealthCheckCertificate, cp.ReservedServers),
 		controlplane.Join("Join the remaining controllers", cp),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
-		loadbalancer.Configure("add-to-haproxy", "Add all controllers to HAProxy", lb, cp.AllServers, cp.ReservedServers),
-		external.Add("add-to-load-balancer", "Add all controllers to the load balancer", cp, cp.AllServers),
+		loadbalancer.Add("add-to-load-balancer", "Add them to the load balancer", lb, cp, cp.AllServers, cp.ReservedServers),
 		setKeepalive("Set konnectivity's keepalive", cp),
 		joinWorkers("Join the workers", cp, op.Workers),
-		machine.ClearSecrets("Clean up leftover secrets", s, hosts),
+		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
 		repointWorkers("Point workers at the load balancer", s, lb.Config, op.Workers),
 		writeKubeconfig("Write the kubeconfig", cp, k),

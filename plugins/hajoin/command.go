@@ -1,5 +1,5 @@
-// Package hajoin implements `kubectl ha-join`. It adds controllers to a running control plane behind HAProxy. The steps are in
-// steps.go.
+// Package hajoin implements `kubectl ha-join`. It adds controllers to a running control plane. The steps are in
+// operation.JoinSteps, because `kubectl ha-eject --replace-with` runs them, too.
 package hajoin
 
 import (

@@ -154,7 +154,7 @@ func TestComplete(t *testing.T) {
 // Controllers receive traffic once they have joined.
 func TestOrder(t *testing.T) {
 	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, steps(op, operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-haproxy", "verify")
+	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-load-balancer", "verify")
 }
 
 func TestSummary(t *testing.T) {

@@ -107,6 +107,7 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		machine.InstallK0s("Install the k0s binary", s, r.release),
 		restoreBackup("Restore the backup", cp, r),
 		controlplane.Start("Start k0s", cp),
+		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of former controllers", cp),
 	}
 }

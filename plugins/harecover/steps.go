@@ -29,6 +29,7 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		copyData("Copy the survivor's etcd data", r),
 		isolate("Make the survivor the only etcd member", cp, r),
 		controlplane.Start("Start k0s on the survivor", cp),
+		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of the other controllers", cp),
 		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),

@@ -17,7 +17,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -78,7 +77,7 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	connecting.Go(func() { cp.Connect(ctx) })
 	connecting.Go(func() { lb.Inspect(ctx, connect.Host) })
 	connecting.Wait()
-	external.Locate(ctx, cp)
+	loadbalancer.Locate(ctx, cp)
 	asking, cancel := context.WithTimeoutCause(ctx, o.Timeout/2, fmt.Errorf("no response within %s", o.Timeout/2))
 	defer cancel()
 	s.ask(asking, cp, lb, o.UserAPI())
@@ -98,7 +97,7 @@ func (s *state) ask(ctx context.Context, cp *controlplane.ControlPlane, lb *load
 	asking.Go(func() {
 		s.etcd, _ = cp.Poll(ctx)
 		if lb.Config.External() {
-			row := external.Look(ctx, cp, s.controllers(nil)).Row()
+			row := loadbalancer.Probe(ctx, cp, s.controllers(nil)).Row()
 			s.balancer = &row
 		}
 	})

@@ -22,7 +22,7 @@ func TestKilledAtAnyStepAndRunAgainCompletes(t *testing.T) {
 	s.write(file)
 	r := s.killedEverywhere(haInit, []string{
 		"hooks-before", "prepare", "allow-haproxy", "add-external-address",
-		"repair-kubernetes-default", "clear-secrets", "repoint-workers", "retire-load-balancers",
+		"repair-kubernetes-default", "clear-tokens", "repoint-workers", "retire-load-balancers",
 	})
 	if r.code != 0 {
 		t.Fatal("ha-init failed")
@@ -93,7 +93,7 @@ func TestJoinKilledAtAnyStep(t *testing.T) {
 	s.mustInit()
 	s.write(file)
 	named, unnamed := s.host(guide[1]).Address().String(), s.host(guide[2]).Address().String()
-	r := s.killedEverywhere(haJoin, []string{"allow-syncer", "clear-secrets"}, named, unnamed, "--timeout=1m")
+	r := s.killedEverywhere(haJoin, []string{"allow-syncer", "clear-tokens"}, named, unnamed, "--timeout=1m")
 	if r.code != 0 {
 		t.Fatal("ha-join failed")
 	}

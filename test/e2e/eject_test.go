@@ -240,7 +240,7 @@ func (s *site) replaceFollower(by string) {
 		s.t.Error("a dry run must show the join")
 	}
 	s.underLoad(func() {
-		for _, moment := range []string{"join: joining", "drain-haproxy"} {
+		for _, moment := range []string{"join: joining", "drain-load-balancer"} {
 			s.killedAt(moment, haEject, args...)
 		}
 		s.eject(0, args...)

@@ -191,7 +191,7 @@ func (s *site) at(moment string, do func(context.Context) error) func(string) bo
 
 const (
 	stopping = "remove-member: stopping k0s"
-	draining = "drain-haproxy"
+	draining = "drain-load-balancer"
 )
 
 // ejectWhileAnotherDies freezes another controller during a removal: once before k0s is stopped, and once while it's being
@@ -274,7 +274,7 @@ func (s *site) joinThroughFaults() {
 	s.says(r, "waiting until the API server on cp5 is ready", "root@"+target+":22: connection lost")
 	s.heal("cp5")
 
-	r = s.follow(haJoin, nil, s.at("add-to-haproxy", s.host(secondBalancer).Freeze), target)
+	r = s.follow(haJoin, nil, s.at("add-to-load-balancer", s.host(secondBalancer).Freeze), target)
 	if r.code != 0 {
 		s.t.Errorf("exit code %d, want 0", r.code)
 	}

@@ -12,8 +12,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
 )
+
+// ConfigMap is the name of the ConfigMap kubectl-ha in messages. They show it where they'd otherwise show the name of the cluster file.
+const ConfigMap = "kube-system/" + kube.NoteName
 
 // SaveHosts updates the ConfigMap kubectl-ha. For commands without a cluster file, it says how to reach the load balancer and the
 // controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't list the members in leaving.
@@ -33,7 +35,7 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 		},
 		Detail: func(context.Context) ([]string, error) {
 			return []string{fmt.Sprintf("ConfigMap %s: load balancer settings, and the user, address and port of each controller and "+
-				"HAProxy host", discover.Source)}, nil
+				"HAProxy host", ConfigMap)}, nil
 		},
 		Run: func(ctx context.Context) error {
 			k, _, now, err := cp.compareConfigMap(ctx, leaving)
@@ -81,7 +83,7 @@ func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving
 	for _, m := range cp.Unreachable {
 		hosts = append(hosts, m.Entry)
 	}
-	if known, err := config.ParseConfigMap(discover.Source, []byte(before)); err == nil { // an invalid one is replaced
+	if known, err := config.ParseConfigMap(ConfigMap, []byte(before)); err == nil { // an invalid one is replaced
 		hosts = append(hosts, known.Cluster.Controllers()...)
 	}
 	var kept []*config.Host

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
 )
 
 // Locate finds the addresses that the cluster uses for unreachable controllers, if the file only says how to connect to them. Without these
@@ -26,7 +25,7 @@ func (cp *ControlPlane) Locate(ctx context.Context) {
 		cp.Report.Warn(fmt.Sprintf("couldn't look up the addresses of unreachable controllers: %v", err))
 		return
 	}
-	saved, err := config.ParseConfigMap(discover.Source, []byte(text))
+	saved, err := config.ParseConfigMap(ConfigMap, []byte(text))
 	if err != nil {
 		return // a later step replaces it
 	}

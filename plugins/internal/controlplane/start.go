@@ -8,17 +8,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Start starts the seed, which the others join. In an existing control plane, it starts all stopped members.
+// Start starts the seed, which the others join. In an existing control plane, it starts all stopped members. AwaitAPI has to
+// follow.
 func Start(title string, cp *ControlPlane) step.Step {
 	return step.Step{
 		ID:    "start-first",
 		Title: title,
-		Skip: func(ctx context.Context) (string, error) {
-			if len(cp.stopped()) == 0 && cp.Seed.Ready(ctx) == nil {
-				return cp.Seed.Name() + " runs", nil
-			}
-			return "", nil
-		},
+		Skip:  step.SkipIfNone(cp.stopped, "already running"),
 		Detail: func(ctx context.Context) ([]string, error) {
 			if !cp.Existed() {
 				return cp.Seed.DetailConfig(ctx, cp.newConfig(cp.Seed), "write k0s.yaml, install and start k0s")
@@ -55,11 +51,28 @@ func (cp *ControlPlane) start(ctx context.Context) error {
 		}
 	}
 	line.Update("starting")
-	stopped := cp.stopped()
-	err := machine.Each(ctx, stopped, cp.Parallel, func(ctx context.Context, m *Controller) error { return m.K0s.Start(ctx) })
-	if err != nil {
-		return err
+	return machine.Each(ctx, cp.stopped(), cp.Parallel, func(ctx context.Context, m *Controller) error { return m.K0s.Start(ctx) })
+}
+
+// AwaitAPI waits until the API servers are ready that Start has started.
+func AwaitAPI(title string, cp *ControlPlane) step.Step {
+	return step.Step{
+		ID:       "await-api",
+		Title:    title,
+		ReadOnly: true,
+		Skip: func(ctx context.Context) (string, error) {
+			if len(cp.stopped()) == 0 && cp.Seed.Ready(ctx) == nil {
+				return cp.Seed.Name() + " is ready", nil
+			}
+			return "", nil
+		},
+		Run: cp.awaitAPI,
 	}
+}
+
+func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
+	m, stopped := cp.Seed, cp.stopped()
+	line := cp.Report.Host(m.Name())
 	line.Update("waiting for its API server")
 	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready", m.up); err != nil {
 		return m.explain(ctx, err)

@@ -98,6 +98,10 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 		if h.Facts.InitSystem != "systemd" {
 			return errors.New("assigning a virtual address needs systemd: assign it by other means")
 		}
+		found, err := h.Conn.Output(ctx, "command -v keepalived || true", nil)
+		if h.needsKeepalived = found == ""; err != nil || !h.needsKeepalived {
+			return err
+		}
 		return h.checkPackage(ctx, keepalivedPackage)
 	}))
 	if !slices.ContainsFunc(plan, func(a assignment) bool { return !a.isNew() }) { // otherwise, the others have it
@@ -154,7 +158,7 @@ func AssignAddress(title string, lb *LoadBalancer) step.Step {
 			plan, _, err := lb.planAddress(ctx)
 			var lines []string
 			for _, a := range plan {
-				lines = append(lines, fmt.Sprintf("%s: install keepalived if it's missing, and configure it", a.host.Conn.Name()))
+				lines = append(lines, a.host.Conn.Name()+": configure keepalived")
 				lines = append(lines, splitDiff(a.diff())...)
 			}
 			return lines, err
@@ -166,12 +170,6 @@ func AssignAddress(title string, lb *LoadBalancer) step.Step {
 func (lb *LoadBalancer) assignAddress(ctx context.Context) error {
 	plan, _, err := lb.planAddress(ctx)
 	if err != nil {
-		return err
-	}
-	if err := lb.Each(ctx, func(ctx context.Context, h *Host) error {
-		lb.Report.Host(h.Conn.Name()).Update("installing keepalived")
-		return h.Conn.InstallPackages(ctx, keepalivedPackage)
-	}); err != nil {
 		return err
 	}
 	if slices.ContainsFunc(plan, assignment.isNew) {

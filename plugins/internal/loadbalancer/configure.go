@@ -16,6 +16,14 @@ import (
 // servers.
 type Servers func() (servers []haproxy.Server, complete bool)
 
+// With returns the servers, followed by more.
+func With(servers Servers, more ...haproxy.Server) Servers {
+	return func() ([]haproxy.Server, bool) {
+		list, complete := servers()
+		return append(list, more...), complete
+	}
+}
+
 // Configure sets the backend servers of every HAProxy. The function before returns the servers that earlier steps configure, or is nil if
 // none does. It only matters in a dry run.
 func Configure(id, title string, lb *LoadBalancer, servers, before Servers) step.Step {

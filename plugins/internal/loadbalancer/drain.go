@@ -63,12 +63,12 @@ func (lb *LoadBalancer) detailEach(what string) func(context.Context) ([]string,
 	}
 }
 
-// Drain stops new connections to a controller in every HAProxy. If a backend has no other server, the error is a cli.RefusedError.
-func Drain(title string, lb *LoadBalancer, t Target) step.Step {
+// drainHAProxy stops new connections to a controller in every HAProxy. If a backend has no other server, the error is a cli.RefusedError.
+func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 	var mu sync.Mutex
 	var drained []*Host // where this run drained the controller
 	return lb.onHosts(step.Step{
-		ID:     "drain-haproxy",
+		ID:     "drain-load-balancer",
 		Title:  title,
 		Skip:   lb.skipUnless(t, "already drained", haproxy.Ready),
 		Detail: lb.detailEach("drain " + t.Name),
@@ -126,7 +126,7 @@ func (lb *LoadBalancer) drain(ctx context.Context, h *Host, t Target, client *ha
 
 // WithoutTraffic calls f while HAProxy sends no new connections to a controller. If HAProxy has no other server, it still does.
 func (lb *LoadBalancer) WithoutTraffic(ctx context.Context, t Target, f func(context.Context) error) error {
-	drain := Drain("", lb, t)
+	drain := drainHAProxy("", lb, t)
 	err := drain.Run(ctx)
 	var refused *cli.RefusedError
 	switch {

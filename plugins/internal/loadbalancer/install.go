@@ -31,11 +31,14 @@ func (h *Host) missing() []string {
 	if h.Facts.Sudo && !h.Facts.Socat {
 		packages = append(packages, socatPackage)
 	}
+	if h.needsKeepalived {
+		packages = append(packages, keepalivedPackage)
+	}
 	return packages
 }
 
-// Install installs HAProxy on hosts that don't have it. It also installs socat where that's needed to reach HAProxy's runtime socket.
-func Install(title string, lb *LoadBalancer) step.Step {
+// Install installs HAProxy on hosts that don't have it. It also installs socat and keepalived where they're needed.
+func Install(lb *LoadBalancer) step.Step {
 	incomplete := func() []*Host {
 		var hosts []*Host
 		for _, h := range lb.Hosts {
@@ -46,9 +49,7 @@ func Install(title string, lb *LoadBalancer) step.Step {
 		return hosts
 	}
 	return lb.onHosts(step.Step{
-		ID:    "install-haproxy",
-		Title: title,
-		Skip:  step.SkipIfNone(incomplete, "already installed"),
+		Skip: step.SkipIfNone(incomplete, "already installed"),
 		Detail: func(context.Context) ([]string, error) {
 			var lines []string
 			for _, h := range incomplete() {
@@ -79,7 +80,7 @@ func (lb *LoadBalancer) install(ctx context.Context, h *Host) error {
 	if !h.installed() {
 		h.Facts.Services["haproxy"] = "active"
 	}
-	h.Facts.Socat = true
+	h.Facts.Socat, h.needsKeepalived = true, false
 	line.Done("installed")
 	return nil
 }

@@ -1,4 +1,5 @@
-// Package loadbalancer works on the HAProxy hosts. It installs HAProxy, configures its backends, and drains servers.
+// Package loadbalancer works on what's in front of the controllers: HAProxy, a load balancer that the user manages, or an address that moves
+// between the controllers. The steps in steps.go work with all of them.
 package loadbalancer
 
 import (
@@ -36,6 +37,8 @@ type Host struct {
 	certified bool              // it has a valid client certificate from this cluster for its health checks
 	renew     bool              // that certificate expires soon
 	failed    atomic.Bool       // the run continues without it, see TolerateFailed
+
+	needsKeepalived bool // for the virtual address; set by CheckAddress
 }
 
 // At adds the host to an error that doesn't name it yet.

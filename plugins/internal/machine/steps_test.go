@@ -161,7 +161,7 @@ func TestLeftoverSecretsAreCleanedUp(t *testing.T) {
 		}
 		return status(command)
 	}
-	step := machine.ClearSecrets("", w.Settings, w.Machines())
+	step := machine.ClearTokens("", w.Settings, w.Machines())
 	if reason, err := step.Skip(t.Context()); reason != "" || err != nil {
 		t.Errorf("skipped: %q, %v", reason, err)
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
 )
 
 // Discover finds the control plane through the kubeconfig if there's no cluster file. Call it before Complete. With a cluster
@@ -29,7 +28,7 @@ func (o *Options) Discover(ctx context.Context) error {
 	}
 	o.found, err = o.Discovery.Text(ctx, o.userAPI, o.userAPI.Server(), len(o.LoadBalancers) > 0 || o.ControllersOnly)
 	switch {
-	case errors.Is(err, discover.ErrNoLoadBalancer):
+	case errors.Is(err, errNoLoadBalancer):
 		return err
 	case err != nil:
 		return fmt.Errorf("finding the controllers through the kubeconfig (%s): %w: fix that, or use -f FILE",
@@ -44,7 +43,7 @@ func (o *Options) completeText(text []byte) error {
 	for i, target := range o.LoadBalancers {
 		balancers[i] = o.Discovery.Balancer(target)
 	}
-	file, err := config.LoadText(discover.Source, text, balancers...)
+	file, err := config.LoadText(controlplane.ConfigMap, text, balancers...)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // Growth specifies which controllers join a running control plane.
@@ -70,7 +70,7 @@ func (o *Options) readWith(e Entries) error {
 	var file edited
 	var err error
 	if o.Fileless() {
-		if file, err = e.addedTo(discover.Source, o.found); err != nil {
+		if file, err = e.addedTo(controlplane.ConfigMap, o.found); err != nil {
 			return err
 		}
 		err = o.completeText(file.data)

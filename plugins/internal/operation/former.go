@@ -7,7 +7,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 )
 
@@ -29,7 +28,7 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 			return nil, err
 		}
 		// An invalid ConfigMap is replaced later.
-		if before, err := config.ParseConfigMap(discover.Source, []byte(text)); err == nil && before.LoadBalancer != nil {
+		if before, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text)); err == nil && before.LoadBalancer != nil {
 			file.Hosts = slices.DeleteFunc(before.LoadBalancer.Hosts, func(h *config.LBHost) bool {
 				return op.LoadBalancer.Config.HasHost(h.Address())
 			})

@@ -17,7 +17,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -161,7 +160,7 @@ func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
 	if op.LoadBalancer.Config.External() {
 		return Check{"forwarding", func(ctx context.Context) (string, error) {
 			list, _ := servers()
-			row := external.Look(ctx, op.ControlPlane, list).Row()
+			row := loadbalancer.Probe(ctx, op.ControlPlane, list).Row()
 			return row.Summary, row.Err()
 		}}
 	}

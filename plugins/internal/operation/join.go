@@ -6,9 +6,12 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // Join is what the steps need that add controllers to a running control plane.
@@ -40,6 +43,29 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 		found = lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.MemberServers))
 	}
 	problems = append(problems, found...)
-	problems = append(problems, external.Check(ctx, cp, cp.Machines(), true)...)
+	problems = append(problems, loadbalancer.CheckPorts(ctx, cp, cp.Machines(), true)...)
 	return j, append(problems, op.CheckRoutes(ctx)...)
+}
+
+// JoinSteps returns the steps of ha-join in the order in which they run. The load balancer only sends traffic to a controller once it's an
+// etcd voter and its API server is ready. The entries are added to the cluster file. The servers in replaced keep receiving traffic,
+// although they're no longer part of the operation.
+func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.Server) []step.Step {
+	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
+	before, after := loadbalancer.With(cp.MemberServers, replaced...), loadbalancer.With(cp.AllServers, replaced...)
+	return []step.Step{
+		machine.Prepare("Set hostnames and copy files", s, hosts),
+		machine.RunHooks(`Run "before" hooks`, s, hosts, "before"),
+		machine.InstallK0s("Install the k0s binary", s, join.Release),
+		syncerinstall.Allow("Let the syncer use the new controllers", cp, lb, join.Controllers),
+		controlplane.Join("Join the new controllers", cp),
+		controlplane.UpdatePeers("Update the unicast peers", cp),
+		loadbalancer.Add("add-to-load-balancer", "Add them to the load balancer", lb, cp, after, before),
+		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
+		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
+		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
+		entries.Add("Add them to the cluster file"),
+		Verify("verify", "Verify the cluster", s, op.Health()...),
+		machine.RunHooks(`Run "after" hooks`, s, hosts, "after"),
+	}
 }

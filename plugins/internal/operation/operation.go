@@ -18,7 +18,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/external"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -114,7 +113,7 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	if op.ControlPlane.Disables(controlplane.Konnectivity) {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
 	}
-	external.Locate(ctx, op.ControlPlane)
+	loadbalancer.Locate(ctx, op.ControlPlane)
 	op.copyKubeletDirs()
 	return op.checkKubeconfig(ctx)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/discover"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // Options are the flags and streams of all commands that change a control plane.
@@ -39,7 +39,7 @@ type Options struct {
 	K0sBinary string
 
 	// Discovery finds the control plane if there's no cluster file. It's nil if the command requires one.
-	Discovery *discover.Flags
+	Discovery *DiscoveryFlags
 
 	Cluster *config.File // set by Complete
 
@@ -81,7 +81,7 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 
 // AddDiscovery adds the flags of commands that can find the hosts through the kubeconfig.
 func (o *Options) AddDiscovery(flags *pflag.FlagSet) {
-	found := discover.NewFlags()
+	found := newDiscoveryFlags()
 	o.Discovery = &found
 	found.AddFlags(flags)
 	flags.Lookup("filename").Usage = "cluster file; if omitted, the command finds the hosts through your kubeconfig"
@@ -95,7 +95,7 @@ func (o *Options) AddDiscovery(flags *pflag.FlagSet) {
 func (o *Options) WithClusterFlags(command string) string {
 	selected := o.Discovery
 	if selected == nil {
-		selected = new(discover.Flags)
+		selected = new(DiscoveryFlags)
 	}
 	return command + selected.Selection(o.File)
 }
@@ -127,7 +127,7 @@ func (o *Options) Complete() error {
 // completeControllers reads the cluster file without its load balancer.
 func (o *Options) completeControllers() (err error) {
 	if o.Fileless() {
-		o.Cluster, err = config.Parse(discover.Source, o.found)
+		o.Cluster, err = config.Parse(controlplane.ConfigMap, o.found)
 	} else {
 		o.Cluster, err = config.LoadHosts(o.File)
 	}

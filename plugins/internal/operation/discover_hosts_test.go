@@ -1,4 +1,4 @@
-package discover
+package operation
 
 import (
 	"encoding/base64"
@@ -20,6 +20,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -58,7 +59,7 @@ func controlNode(name, address string) *unstructured.Unstructured {
 	}}
 }
 
-func node(name, address string, taints ...corev1.Taint) *corev1.Node {
+func controllerNode(name, address string, taints ...corev1.Taint) *corev1.Node {
 	return &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}},
 		Spec:       corev1.NodeSpec{Taints: taints},
@@ -91,21 +92,21 @@ func TestText(t *testing.T) {
 		api    *kube.Cluster
 		server string
 		named  bool
-		change func(f *Flags)
+		change func(f *DiscoveryFlags)
 	}{
-		"from the ConfigMap": {cluster(savedFile, []runtime.Object{node("cp3", "10.10.2.2", tainted)}, members...), "", false, nil},
+		"from the ConfigMap": {cluster(savedFile, []runtime.Object{controllerNode("cp3", "10.10.2.2", tainted)}, members...), "", false, nil},
 		"a controller that ha-eject was removing": {cluster(savedFile, nil,
 			etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp9", "10.10.9.2", "False")), "", false, nil},
-		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *Flags) {
+		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *DiscoveryFlags) {
 			f.SSHUser, f.SSHPort, f.SSHKey, f.DataDir = "anna", 22022, "/keys/id", "/data/k0s"
 		}},
 		"from the flag lb": {cluster("", []runtime.Object{
-			node("cp1", "10.10.0.2"), node("cp3", "10.10.2.2", tainted), node("w1", "10.10.1.2"),
+			controllerNode("cp1", "10.10.0.2"), controllerNode("cp3", "10.10.2.2", tainted), controllerNode("w1", "10.10.1.2"),
 		}, members...), "https://vip.example:6443", true, nil},
 		"from the kubeconfig of a single controller": {cluster("", nil, members...), "https://10.10.0.2:6443", true, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := NewFlags()
+			f := newDiscoveryFlags()
 			if c.change != nil {
 				c.change(&f)
 			}
@@ -118,7 +119,7 @@ func TestText(t *testing.T) {
 			if c.named {
 				balancers = []string{"10.10.4.10"}
 			}
-			if _, err := config.LoadText(Source, text, balancers...); err != nil {
+			if _, err := config.LoadText(controlplane.ConfigMap, text, balancers...); err != nil {
 				t.Errorf("the generated file is invalid: %v", err)
 			}
 		})
@@ -136,9 +137,9 @@ func TestErrorSaysWhatIsMissing(t *testing.T) {
 		"a broken ConfigMap": {cluster("kind: x", nil, member), false, "kube-system/kubectl-ha:1: "},
 		"no controllers":     {cluster(savedFile, nil, controlNode("w1", "10.10.20.2")), false, "no EtcdMember objects"},
 	} {
-		f := NewFlags()
+		f := newDiscoveryFlags()
 		_, err := f.Text(t.Context(), c.api, "", c.named)
-		if err == nil || !strings.Contains(err.Error(), c.says) || errors.Is(err, ErrNoLoadBalancer) != (name == "no ConfigMap") {
+		if err == nil || !strings.Contains(err.Error(), c.says) || errors.Is(err, errNoLoadBalancer) != (name == "no ConfigMap") {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -155,13 +156,13 @@ func TestOverride(t *testing.T) {
 		}}
 	}
 	for name, c := range map[string]struct {
-		flags         Flags
+		flags         DiscoveryFlags
 		have          config.Connection
 		want, bastion string
 	}{
-		"no flags":      {Flags{}, ssh("root", 22, existing), "root 22 " + existing, existing},
-		"a missing key": {Flags{}, ssh("root", 22, "/nowhere/id"), "root 22 ", ""},
-		"all flags":     {Flags{SSHUser: "ops", SSHPort: 2222, SSHKey: "/k"}, ssh("root", 22, existing), "ops 2222 /k", existing},
+		"no flags":      {DiscoveryFlags{}, ssh("root", 22, existing), "root 22 " + existing, existing},
+		"a missing key": {DiscoveryFlags{}, ssh("root", 22, "/nowhere/id"), "root 22 ", ""},
+		"all flags":     {DiscoveryFlags{SSHUser: "ops", SSHPort: 2222, SSHKey: "/k"}, ssh("root", 22, existing), "ops 2222 /k", existing},
 	} {
 		got := c.flags.Override(c.have).SSH
 		text := strings.Join([]string{got.User, strconv.Itoa(got.Port), got.KeyPath}, " ")
@@ -170,21 +171,21 @@ func TestOverride(t *testing.T) {
 		}
 	}
 	withoutKey := config.Connection{OpenSSH: &config.OpenSSH{Address: "a", KeyPath: "/nowhere/id"}}
-	openSSH := (&Flags{SSHUser: "ops"}).Override(withoutKey).OpenSSH
+	openSSH := (&DiscoveryFlags{SSHUser: "ops"}).Override(withoutKey).OpenSSH
 	if openSSH.User != "ops" || openSSH.KeyPath != "" {
 		t.Errorf("got %+v", openSSH)
 	}
-	if got := (&Flags{}).Override(config.Connection{Localhost: true}); !got.Localhost {
+	if got := (&DiscoveryFlags{}).Override(config.Connection{Localhost: true}); !got.Localhost {
 		t.Errorf("got %+v", got)
 	}
 }
 
 func TestBalancer(t *testing.T) {
 	for target, want := range map[string]string{"10.10.4.10": "ops@10.10.4.10", "root@10.10.4.10:22": "root@10.10.4.10:22"} {
-		if got := (&Flags{SSHUser: "ops"}).Balancer(target); got != want {
+		if got := (&DiscoveryFlags{SSHUser: "ops"}).Balancer(target); got != want {
 			t.Errorf("got %s", got)
 		}
-		if got := (&Flags{}).Balancer(target); got != target {
+		if got := (&DiscoveryFlags{}).Balancer(target); got != target {
 			t.Errorf("got %s", got)
 		}
 	}
@@ -208,7 +209,7 @@ func TestRedirect(t *testing.T) {
 		"another controller was removed":  {fingerprint, "10.10.2.2", ""},
 		"same address in another cluster": {"other", "10.10.0.2", ""},
 	} {
-		f := NewFlags()
+		f := newDiscoveryFlags()
 		*f.Kube.KubeConfig = path
 		if got := f.Redirect(c.ca, func(host string) bool { return host == c.removed }, "https://10.10.1.2:6443"); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
@@ -223,7 +224,7 @@ func TestSelectionRepeatsTheFlagsThatSelectTheCluster(t *testing.T) {
 		"--context prod":           " --context prod",
 		"--ssh-user ops -f c.yaml": " -f c.yaml --ssh-user ops",
 	} {
-		f, file := NewFlags(), ""
+		f, file := newDiscoveryFlags(), ""
 		flags := pflag.NewFlagSet("command", pflag.ContinueOnError)
 		flags.StringVarP(&file, "filename", "f", "", "")
 		flags.StringP("change", "c", "", "")

@@ -1,4 +1,4 @@
-package discover
+package operation
 
 import (
 	"context"
@@ -8,31 +8,28 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
-// Source is the name of the ConfigMap kubectl-ha in messages. They show it where they'd otherwise show the name of the
-// cluster file.
-const Source = "kube-system/" + kube.NoteName
-
-// ErrNoLoadBalancer means that neither the command line nor the ConfigMap kubectl-ha specifies an HAProxy host.
-var ErrNoLoadBalancer = errors.New("no HAProxy host specified: pass -f FILE or --lb HOST")
+// errNoLoadBalancer means that neither the command line nor the ConfigMap kubectl-ha specifies an HAProxy host.
+var errNoLoadBalancer = errors.New("no HAProxy host specified: pass -f FILE or --lb HOST")
 
 // Text generates a cluster file from what the API knows. The EtcdMember objects say which controllers there are. The
 // ConfigMap kubectl-ha says how to reach them, and where HAProxy is. If balancersNamed is set, the user has specified the
 // load balancer's hosts, so Text leaves out those from the ConfigMap. server is the URL in the kubeconfig.
-func (f *Flags) Text(ctx context.Context, api *kube.Cluster, server string, balancersNamed bool) ([]byte, error) {
+func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server string, balancersNamed bool) ([]byte, error) {
 	note, err := api.Note(ctx)
 	if err != nil {
 		return nil, err
 	}
 	k := knowledge{server: server}
 	if note != "" {
-		if k.saved, err = config.ParseConfigMap(Source, []byte(note)); err != nil {
+		if k.saved, err = config.ParseConfigMap(controlplane.ConfigMap, []byte(note)); err != nil {
 			return nil, err
 		}
 	}
 	if k.saved == nil && !balancersNamed {
-		return nil, ErrNoLoadBalancer
+		return nil, errNoLoadBalancer
 	}
 	if k.members, err = api.EtcdMembers(ctx); err != nil {
 		return nil, err
@@ -60,7 +57,7 @@ type knowledge struct {
 
 // file combines the sources. EtcdMember objects decide which hosts are controllers. The ConfigMap only says how to reach
 // them.
-func (f *Flags) file(k knowledge) (*config.Cluster, *config.LoadBalancer) {
+func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalancer) {
 	cluster, lb := &config.Cluster{}, (*config.LoadBalancer)(nil)
 	var saved []*config.Host
 	if k.saved != nil {
@@ -110,7 +107,7 @@ func (k knowledge) controllers(saved []*config.Host) []netip.Addr {
 }
 
 // host describes a controller that isn't in the ConfigMap. Its role depends on whether it has a Node.
-func (f *Flags) host(address netip.Addr, k knowledge) *config.Host {
+func (f *DiscoveryFlags) host(address netip.Addr, k knowledge) *config.Host {
 	h := &config.Host{Conn: f.Override(f.Connection(address.String())), Role: config.RoleController}
 	if f.DataDir != config.DefaultDataDir {
 		h.DataDir = f.DataDir

@@ -1,5 +1,4 @@
-// Package discover finds the hosts of a control plane through the user's kubeconfig, for commands without a cluster file.
-package discover
+package operation
 
 import (
 	"cmp"
@@ -17,8 +16,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Flags select a cluster, and configure SSH to hosts that aren't in a cluster file.
-type Flags struct {
+// DiscoveryFlags select a cluster, and configure SSH to hosts that aren't in a cluster file.
+type DiscoveryFlags struct {
 	Kube *genericclioptions.ConfigFlags
 
 	SSHUser   string
@@ -30,8 +29,10 @@ type Flags struct {
 	defined *pflag.FlagSet // set by AddFlags
 }
 
-// NewFlags returns the defaults.
-func NewFlags() Flags { return Flags{Kube: kubeFlags(), DataDir: config.DefaultDataDir} }
+// newDiscoveryFlags returns the defaults.
+func newDiscoveryFlags() DiscoveryFlags {
+	return DiscoveryFlags{Kube: kubeFlags(), DataDir: config.DefaultDataDir}
+}
 
 // kubeFlags returns the kubectl flags that select a cluster and a user.
 func kubeFlags() *genericclioptions.ConfigFlags {
@@ -42,7 +43,7 @@ func kubeFlags() *genericclioptions.ConfigFlags {
 }
 
 // AddFlags adds the flags to a command.
-func (f *Flags) AddFlags(flags *pflag.FlagSet) {
+func (f *DiscoveryFlags) AddFlags(flags *pflag.FlagSet) {
 	f.defined = pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.defined.StringVar(&f.SSHUser, "ssh-user", "", "SSH user for hosts that aren't in the cluster file")
 	f.defined.StringVar(&f.SSHKey, "ssh-key", "", "SSH private key file for hosts that aren't in the cluster file")
@@ -62,7 +63,7 @@ func (f *Flags) AddFlags(flags *pflag.FlagSet) {
 
 // Selection returns the flags that the user selected the cluster with, such as " -f cluster.yaml --ssh-user ops". Append
 // them to commands that you suggest, so that they don't run on another cluster.
-func (f *Flags) Selection(file string) string {
+func (f *DiscoveryFlags) Selection(file string) string {
 	var selection strings.Builder
 	if file != "" {
 		selection.WriteString(" -f " + shell.Word(file))
@@ -78,7 +79,7 @@ func (f *Flags) Selection(file string) string {
 }
 
 // Validate checks the values of the flags.
-func (f *Flags) Validate() error {
+func (f *DiscoveryFlags) Validate() error {
 	if f.SSHPort < 0 || f.SSHPort > 65535 {
 		return fmt.Errorf("--ssh-port=%d: want a port number", f.SSHPort)
 	}
@@ -87,12 +88,12 @@ func (f *Flags) Validate() error {
 
 // NamesKubeconfig reports whether a flag selects the kubeconfig, or something in it. If none does, commands with a cluster
 // file get a kubeconfig from one of its hosts, because the user's current context may be another cluster.
-func (f *Flags) NamesKubeconfig() bool {
+func (f *DiscoveryFlags) NamesKubeconfig() bool {
 	return *f.Kube.KubeConfig != "" || *f.Kube.Context != "" || *f.Kube.ClusterName != "" || *f.Kube.AuthInfoName != ""
 }
 
 // RESTConfig returns the client configuration from the kubeconfig.
-func (f *Flags) RESTConfig() (*rest.Config, error) {
+func (f *DiscoveryFlags) RESTConfig() (*rest.Config, error) {
 	config, err := f.Kube.ToRESTConfig()
 	if err != nil {
 		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
@@ -102,7 +103,7 @@ func (f *Flags) RESTConfig() (*rest.Config, error) {
 
 // Redirect returns the command that makes the kubeconfig use another server. If the kubeconfig is for another cluster, or if its server isn't
 // one of the hosts that are gone, it returns an empty string. ca is the fingerprint of the cluster's CA.
-func (f *Flags) Redirect(ca string, gone func(host string) bool, server string) string {
+func (f *DiscoveryFlags) Redirect(ca string, gone func(host string) bool, server string) string {
 	config, err := f.RESTConfig()
 	if err != nil || rest.LoadTLSFiles(config) != nil {
 		return ""
@@ -124,7 +125,7 @@ func (f *Flags) Redirect(ca string, gone func(host string) bool, server string) 
 }
 
 // API returns a client for the kubeconfig's cluster. It doesn't connect yet.
-func (f *Flags) API() (*kube.Cluster, error) {
+func (f *DiscoveryFlags) API() (*kube.Cluster, error) {
 	config, err := f.RESTConfig()
 	if err != nil {
 		return nil, err
@@ -133,13 +134,13 @@ func (f *Flags) API() (*kube.Cluster, error) {
 }
 
 // Connection returns the SSH settings for a host if only its address is known.
-func (f *Flags) Connection(address string) config.Connection {
+func (f *DiscoveryFlags) Connection(address string) config.Connection {
 	return config.Connection{SSH: &config.SSH{Address: address, User: f.SSHUser, Port: f.SSHPort, KeyPath: f.SSHKey}}
 }
 
 // Override applies the flags to a connection from the ConfigMap kubectl-ha. Another user may have written the ConfigMap, so
 // it drops the paths of keys that don't exist on this machine. ssh_config then selects the key.
-func (f *Flags) Override(c config.Connection) config.Connection {
+func (f *DiscoveryFlags) Override(c config.Connection) config.Connection {
 	switch {
 	case c.SSH != nil:
 		s := *c.SSH
@@ -161,7 +162,7 @@ func (f *Flags) Override(c config.Connection) config.Connection {
 }
 
 // Balancer adds the user from --ssh-user to a value of --lb, [USER@]HOST[:PORT], if it has none.
-func (f *Flags) Balancer(target string) string {
+func (f *DiscoveryFlags) Balancer(target string) string {
 	if f.SSHUser == "" || strings.Contains(target, "@") {
 		return target
 	}
@@ -169,7 +170,7 @@ func (f *Flags) Balancer(target string) string {
 }
 
 // Key returns the absolute path of --ssh-key.
-func (f *Flags) Key() string {
+func (f *DiscoveryFlags) Key() string {
 	if f.SSHKey == "" {
 		return ""
 	}

@@ -1,6 +1,4 @@
-// Package external works with a load balancer that the user manages, such as a cloud provider's. kubectl-ha can't change it over SSH. So it
-// runs the user's program or tells the user what to change, and checks the effect.
-package external
+package loadbalancer
 
 import (
 	"context"
@@ -17,19 +15,19 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// connections is how many test connections each controller opens to each port. With three controllers and random balancing, one in
-// 200,000 looks misses a controller.
-const connections = 10
+// probeConnections is how many test connections each controller opens to each port. With three controllers and random balancing, one in
+// 200,000 probes misses a controller.
+const probeConnections = 10
 
-// lookInterval is the time between two looks while a step waits for a change, which can take a user minutes.
-const lookInterval = 2 * time.Second
+// probeInterval is the time between two probes while a step waits for a change, which can take a user minutes.
+const probeInterval = 2 * time.Second
 
-// parallel is how many test connections are open at the same time.
-const parallel = 40
+// probeParallel is how many test connections are open at the same time.
+const probeParallel = 40
 
-// Look finds out which of the controllers receive connections from the load balancer. It opens test connections to the load balancer from
+// Probe finds out which of the controllers receive connections from the load balancer. It opens test connections to the load balancer from
 // every reachable host, because some load balancers never forward a connection back to its source.
-func Look(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.Server) health.Forwarding {
+func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.Server) health.Forwarding {
 	lb := cp.File.LoadBalancer
 	f := health.Forwarding{Address: lb.Address, Ports: lb.Ports.List(), Presented: map[int][]string{}}
 	type test struct {
@@ -42,7 +40,7 @@ func Look(ctx context.Context, cp *controlplane.ControlPlane, controllers []hapr
 	hosts := cp.Inspected()
 	for _, port := range f.Ports {
 		for _, m := range hosts {
-			for range connections {
+			for range probeConnections {
 				tests = append(tests, test{m.Conn, lb.Address, port, func(certificate string) {
 					f.Presented[port] = append(f.Presented[port], certificate)
 				}})
@@ -64,7 +62,7 @@ func Look(ctx context.Context, cp *controlplane.ControlPlane, controllers []hapr
 		}
 	}
 	var mu sync.Mutex
-	_ = host.Each(ctx, tests, parallel, func(ctx context.Context, t test) error {
+	_ = host.Each(ctx, tests, probeParallel, func(ctx context.Context, t test) error {
 		certificate, err := machine.ServingCertificate(ctx, t.from, net.JoinHostPort(t.address, strconv.Itoa(t.port)))
 		if err != nil {
 			return nil // the result shows what's missing

@@ -1,4 +1,4 @@
-package external
+package loadbalancer
 
 import (
 	"net/netip"
@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -110,7 +109,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
 			cp.Exclude(w.File.Cluster.Hosts[0])
-			s := Drain("", cp, loadbalancer.Target{Name: "cp1", Servers: []haproxy.Server{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
+			s := Drain("", New(cp.Settings, cp.File.LoadBalancer), cp, Target{Name: "cp1", Servers: []haproxy.Server{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
 			if err != nil || (reason == "") != (c.want != "") {
@@ -167,7 +166,7 @@ func TestForgottenLoadBalancer(t *testing.T) {
 			api := &kube.Cluster{Client: fake.NewClientset(note)}
 			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
 			cp.Inspect(t.Context())
-			machinetest.ExpectProblems(t, Check(t.Context(), cp, nil, true), c.want...)
+			machinetest.ExpectProblems(t, CheckPorts(t.Context(), cp, nil, true), c.want...)
 		})
 	}
 }

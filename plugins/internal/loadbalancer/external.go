@@ -1,4 +1,4 @@
-package external
+package loadbalancer
 
 import (
 	"context"
@@ -13,21 +13,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 )
 
-const notExternal = "you don't manage the load balancer yourself"
+// kubectl-ha can't change a load balancer that the user manages, such as a cloud provider's. So it runs the user's program or tells the
+// user what to change, and checks the effect.
 
-// Add adds the active servers to the load balancer, and waits until it forwards every port to them.
-func Add(id, title string, cp *controlplane.ControlPlane, servers loadbalancer.Servers) step.Step {
+// addExternally adds the active servers to the load balancer, and waits until it forwards every port to them.
+func addExternally(id, title string, cp *controlplane.ControlPlane, servers Servers) step.Step {
 	lb := cp.File.LoadBalancer
-	if lb.OnControllers {
-		return awaitAddress(id, cp, servers)
-	}
 	// missing returns the servers that the load balancer doesn't forward to. Only the active ones are running.
 	missing := func(ctx context.Context) (all, active []haproxy.Server) {
 		list, _ := servers()
-		f := Look(ctx, cp, list)
+		f := Probe(ctx, cp, list)
 		for i, s := range list {
 			if f.Includes(f.Controllers[i]) {
 				continue
@@ -43,9 +40,6 @@ func Add(id, title string, cp *controlplane.ControlPlane, servers loadbalancer.S
 		ID:    id,
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
-			if !lb.External() {
-				return notExternal, nil
-			}
 			if _, active := missing(ctx); len(active) > 0 {
 				return "", ctx.Err()
 			}
@@ -71,15 +65,18 @@ func Add(id, title string, cp *controlplane.ControlPlane, servers loadbalancer.S
 
 // awaitForwarding waits until connections on every port have reached all of the servers.
 func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers []haproxy.Server) error {
-	presented := map[int][]string{} // of all looks, because a single one may miss a server
-	return cp.AwaitEvery(ctx, lookInterval, "the load balancer forwards to "+describe(servers), func(ctx context.Context) error {
-		f := Look(ctx, cp, servers)
+	presented := map[int][]string{} // of all probes, because a single one may miss a server
+	return cp.AwaitEvery(ctx, probeInterval, "the load balancer forwards to "+describe(servers), func(ctx context.Context) error {
+		f := Probe(ctx, cp, servers)
 		for port, certificates := range f.Presented {
 			presented[port] = append(presented[port], certificates...)
 		}
 		f.Presented = presented
 		var waiting []string
 		for _, c := range f.Controllers {
+			if len(c.Certificates) == 0 {
+				return fmt.Errorf("k0s doesn't respond on %s: see `journalctl -u k0scontroller` there", c.Name)
+			}
 			if ports := f.Missing(c); len(ports) > 0 {
 				cp.Report.Host(c.Name).Update("waiting for " + health.PortList(ports))
 				waiting = append(waiting, fmt.Sprintf("%s of %s", health.PortList(ports), c.Name))
@@ -94,24 +91,15 @@ func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers
 	})
 }
 
-// quietTime is how long a drained controller must have received no test connection. Then clients have also finished connecting, see
-// loadbalancer.AwaitQuiet.
-const quietTime = 3 * time.Second
-
-// Drain stops new connections from the load balancer to a controller. It refuses to do that if no other controller would remain.
-func Drain(title string, cp *controlplane.ControlPlane, t loadbalancer.Target) step.Step {
+// drainExternally stops new connections from the load balancer to a controller. It refuses to do that if no other controller would remain.
+func drainExternally(title string, cp *controlplane.ControlPlane, t Target) step.Step {
 	lb := cp.File.LoadBalancer
-	if lb.OnControllers {
-		return moveAddress(cp, t)
-	}
 	began := false
 	return step.Step{
 		ID:    "drain-load-balancer",
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			switch {
-			case !lb.External():
-				return notExternal, nil
 			case len(t.Servers) == 0:
 				return "already removed", nil
 			case lb.Command == "" && !receives(ctx, cp, t):
@@ -146,16 +134,16 @@ func Drain(title string, cp *controlplane.ControlPlane, t loadbalancer.Target) s
 }
 
 // receives reports whether a test connection through the load balancer reached the controller.
-func receives(ctx context.Context, cp *controlplane.ControlPlane, t loadbalancer.Target) bool {
-	f := Look(ctx, cp, t.Servers)
+func receives(ctx context.Context, cp *controlplane.ControlPlane, t Target) bool {
+	f := Probe(ctx, cp, t.Servers)
 	return slices.ContainsFunc(f.Controllers, func(c health.Serving) bool { return len(f.Missing(c)) < len(f.Ports) })
 }
 
-func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t loadbalancer.Target) error {
+func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t Target) error {
 	line := cp.Report.Host(t.Name)
 	line.Update("waiting until it receives no connections")
 	last := time.Now()
-	err := cp.AwaitEvery(ctx, lookInterval, "the load balancer stops forwarding to "+t.Name, func(ctx context.Context) error {
+	err := cp.AwaitEvery(ctx, probeInterval, "the load balancer stops forwarding to "+t.Name, func(ctx context.Context) error {
 		if receives(ctx, cp, t) {
 			last = time.Now()
 		}
@@ -170,20 +158,14 @@ func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t loadbala
 	return err
 }
 
-// Remove removes a controller from the load balancer.
-func Remove(title string, cp *controlplane.ControlPlane, t loadbalancer.Target) step.Step {
+// removeExternally removes a controller from the load balancer.
+func removeExternally(title string, cp *controlplane.ControlPlane, t Target) step.Step {
 	lb := cp.File.LoadBalancer
-	if lb.OnControllers {
-		return dropAddress(cp, t)
-	}
 	return step.Step{
 		ID:    "remove-from-load-balancer",
 		Title: title,
 		Skip: func(context.Context) (string, error) {
-			switch {
-			case !lb.External():
-				return notExternal, nil
-			case len(t.Servers) == 0:
+			if len(t.Servers) == 0 {
 				return "already removed", nil
 			}
 			return "", nil

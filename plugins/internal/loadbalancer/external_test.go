@@ -1,4 +1,4 @@
-package external
+package loadbalancer
 
 import (
 	"context"
@@ -21,7 +21,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -132,9 +131,9 @@ func (w *world) dial(_, address string) (net.Conn, error) {
 	return near, nil
 }
 
-func (w *world) target(i int) loadbalancer.Target {
+func (w *world) target(i int) Target {
 	m := w.cp.Controllers[i]
-	return loadbalancer.Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
+	return Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
 }
 
 func TestAdd(t *testing.T) {
@@ -145,7 +144,7 @@ func TestAdd(t *testing.T) {
 			if !manual {
 				w.withProgram(t, program)
 			}
-			s := Add("add", "", w.cp, w.cp.AllServers)
+			s := addExternally("add", "", w.cp, w.cp.AllServers)
 			if reason, err := s.Skip(t.Context()); reason != "" || err != nil {
 				t.Fatalf("skipped: %s, %v", reason, err)
 			}
@@ -190,7 +189,7 @@ func TestAddFails(t *testing.T) {
 			w.Settings.Timeout = 2 * time.Second
 			w.withProgram(t, c.program)
 			c.change(w)
-			err := Add("add", "", w.cp, w.cp.AllServers).Run(t.Context())
+			err := addExternally("add", "", w.cp, w.cp.AllServers).Run(t.Context())
 			for _, want := range c.want {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q", err, want)
@@ -218,8 +217,8 @@ func TestDrainAndRemove(t *testing.T) {
 				time.AfterFunc(time.Second, func() { w.change(t, "remove", all[2]) })
 			}
 			began := time.Now()
-			drain := Drain("", w.cp, w.target(2))
-			for _, run := range []func(context.Context) error{drain.Run, Remove("", w.cp, w.target(2)).Run} {
+			drain := Drain("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, w.target(2))
+			for _, run := range []func(context.Context) error{drain.Run, Remove("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, w.target(2), nil).Run} {
 				if err := run(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -250,8 +249,8 @@ func TestDrainKeepsTheLastServer(t *testing.T) {
 	for _, m := range w.cp.Controllers {
 		m.Voter = true
 	}
-	leaving := loadbalancer.Target{Name: "cp3", Servers: []haproxy.Server{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
-	drain := Drain("", w.cp, leaving)
+	leaving := Target{Name: "cp3", Servers: []haproxy.Server{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
+	drain := Drain("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, leaving)
 	if err := drain.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "doesn't forward ports 6443, 8132 and 9443 to any of the other") {
 		t.Errorf("got %v", err)
 	}
@@ -281,7 +280,7 @@ func TestCheck(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			c.change(t, w)
-			machinetest.ExpectProblems(t, Check(t.Context(), w.cp, w.cp.Machines(), c.running), c.want...)
+			machinetest.ExpectProblems(t, CheckPorts(t.Context(), w.cp, w.cp.Machines(), c.running), c.want...)
 		})
 	}
 }

@@ -1,4 +1,4 @@
-package external
+package loadbalancer
 
 import (
 	"context"
@@ -16,12 +16,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Check returns an error for each new host that can't use all ports of the load balancer, and one if the user's program can't run. If
-// running is set, a controller has to respond on every port. Check also returns an error if the file lacks the cluster's load balancer.
+// CheckPorts returns an error for each new host that can't use all ports of the load balancer, and one if the user's program can't run. If
+// running is set, a controller has to respond on every port. CheckPorts also returns an error if the file lacks the cluster's load balancer.
 //
 // Otherwise, no controller is behind the load balancer yet. Then some load balancers refuse all connections. So a port is only a problem if
 // others accept connections.
-func Check(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine, running bool) []error {
+func CheckPorts(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine, running bool) []error {
 	lb := cp.File.LoadBalancer
 	problems := checkForgotten(ctx, cp)
 	if !lb.External() || len(problems) > 0 {
@@ -82,7 +82,7 @@ func CheckForwarding(ctx context.Context, cp *controlplane.ControlPlane) []error
 		return problems
 	}
 	servers, _ := cp.MemberServers()
-	if unforwarded := Look(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
+	if unforwarded := Probe(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
 		return []error{fmt.Errorf("the load balancer %s doesn't forward %s to any of the other controllers: add them to it first", lb.Address,
 			health.PortList(unforwarded))}
 	}

@@ -1,4 +1,4 @@
-package external
+package loadbalancer
 
 import (
 	"context"
@@ -15,7 +15,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -50,7 +49,7 @@ func Locate(ctx context.Context, cp *controlplane.ControlPlane) {
 		cp.SetSeed(cp.Seed)
 	default:
 		// If no machine has the address, keepalived or kube-vip hasn't assigned it yet. A load balancer would have it.
-		lb.OnControllers = lost >= 0 || inNetwork(from, found[0]) && loadbalancer.CheckUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
+		lb.OnControllers = lost >= 0 || inNetwork(from, found[0]) && CheckUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
 	}
 }
 
@@ -66,7 +65,7 @@ func inNetwork(m *controlplane.Controller, address netip.Addr) bool {
 
 // awaitAddress waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running. Controllers join
 // without it, but workers and clients need it.
-func awaitAddress(id string, cp *controlplane.ControlPlane, servers loadbalancer.Servers) step.Step {
+func awaitAddress(id string, cp *controlplane.ControlPlane, servers Servers) step.Step {
 	lb := cp.File.LoadBalancer
 	return step.Step{
 		ID:    id,
@@ -109,7 +108,7 @@ const moveTimeout = 20 * time.Second
 
 // moveAddress stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
 // come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
-func moveAddress(cp *controlplane.ControlPlane, t loadbalancer.Target) step.Step {
+func moveAddress(cp *controlplane.ControlPlane, t Target) step.Step {
 	lb, m := cp.File.LoadBalancer, leaving(cp, t)
 	stopped := false
 	return step.Step{
@@ -161,7 +160,7 @@ func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address 
 }
 
 // dropAddress removes the address from a controller that has left, if it's still there. That happens if what assigned it was killed.
-func dropAddress(cp *controlplane.ControlPlane, t loadbalancer.Target) step.Step {
+func dropAddress(cp *controlplane.ControlPlane, t Target) step.Step {
 	lb, m := cp.File.LoadBalancer, leaving(cp, t)
 	return step.Step{
 		ID:    "remove-from-load-balancer",
@@ -198,7 +197,7 @@ func isOwn(m *controlplane.Controller, address netip.Addr) bool {
 }
 
 // leaving returns the reachable controller that the target stands for, or nil.
-func leaving(cp *controlplane.ControlPlane, t loadbalancer.Target) *controlplane.Controller {
+func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 	for _, m := range cp.Inspected() {
 		if slices.ContainsFunc(t.Servers, func(s haproxy.Server) bool { return s.Address == m.Address }) {
 			return m

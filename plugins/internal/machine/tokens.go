@@ -1,0 +1,34 @@
+package machine
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+)
+
+// ClearTokens overwrites join tokens that an interrupted run left on hosts.
+func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
+	withToken := func(ctx context.Context, f func(*Machine) error) error {
+		return s.EachHost(ctx, hosts, func(ctx context.Context, m *Machine) error {
+			if found, err := m.K0s.HasToken(ctx); err != nil || !found {
+				return err
+			}
+			return f(m)
+		})
+	}
+	return step.Step{
+		ID:    "clear-tokens",
+		Title: title,
+		Skip: func(ctx context.Context) (string, error) {
+			var found atomic.Bool
+			if err := withToken(ctx, func(*Machine) error { found.Store(true); return nil }); err != nil || found.Load() {
+				return "", err
+			}
+			return "there are none", nil
+		},
+		Run: func(ctx context.Context) error {
+			return withToken(ctx, func(m *Machine) error { return m.K0s.ClearToken(ctx) })
+		},
+	}
+}

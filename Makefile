@@ -46,9 +46,9 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 # The end-to-end tests in `make test`: create a control plane, add and remove controllers under load, and run the syncer.
 CORE := ^(TestBareHosts|TestUpdate|TestJoin|TestEjectUnderLoad|TestSyncer|TestFailover|TestExternalLoadBalancer|TestRecover)
 # The parts of these tests that `make test` skips.
-NOT_CORE := TestJoin/no_connection|TestEjectUnderLoad/(replace_a_follower|down_to_one)
+NOT_CORE := TestJoin/no_connection|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
 # Slow end-to-end tests, which interrupt commands at every step and break hosts in many ways.
-TORTURE := KilledAtAnyStep|TestFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRestore
+TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRestore
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
@@ -107,8 +107,9 @@ recordings: build ## Update the recordings in docs/recordings
 	./test/recordings.sh
 
 .PHONY: bench-init
-bench-init: build ## Compare ha-init with a minimal script
+bench-init: build ## Compare ha-init with a minimal script, and measure it with two load balancers
 	./test/bench-init.sh
+	$(GO) test -tags e2e,bench -count=1 -v -run TestBenchInit ./test/e2e/
 
 .PHONY: bench-help
 bench-help: build ## Measure how long the plugins take to start
@@ -117,6 +118,10 @@ bench-help: build ## Measure how long the plugins take to start
 .PHONY: bench-eject
 bench-eject: build ## Compare ha-eject and ha-join with a minimal script
 	./test/bench-eject.sh
+
+.PHONY: bench-update
+bench-update: build ## Measure ha-update under load, and with 200 simulated workers (15 minutes; K0S_UPGRADE=/path/to/newer/k0s)
+	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpdate ./test/e2e/
 
 .PHONY: bench-sync
 bench-sync: build ## Measure how fast the syncer updates HAProxy (10 minutes)

@@ -94,7 +94,7 @@ func addLeaves(leaves map[string]any, path string, v any) {
 }
 
 func containsSANs(running, desired Object) bool {
-	have := running.SANs()
+	have := append(running.SANs(), running.ExternalAddress()) // k0s adds it itself
 	return !slices.ContainsFunc(desired.SANs(), func(san string) bool {
 		return !slices.ContainsFunc(have, func(s string) bool { return SameAddress(s, san) })
 	})

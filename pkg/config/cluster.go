@@ -169,10 +169,10 @@ func (h *Host) DataDirOrDefault() string {
 	return path.Clean(h.DataDir)
 }
 
-// Hooks are commands to run on a new host, before and after k0s is installed.
+// Hooks are commands to run on a host.
 type Hooks struct {
-	Before []string
-	After  []string
+	Before, After               []string // k0s is installed
+	BeforeUpgrade, AfterUpgrade []string // k0s is restarted with new settings
 }
 
 // UploadFile is something to copy to a host: files, a directory, a URL or literal data.

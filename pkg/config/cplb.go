@@ -42,11 +42,19 @@ func (o Object) Unicast() bool {
 	})
 }
 
+// Peers returns the addresses to which keepalived sends its VRRP packets. With multicast, there are none.
+func (o Object) Peers() []string {
+	var all []string
+	for _, instance := range o.vrrpInstances() {
+		all = append(all, texts(instance["unicastPeers"])...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
 // HasPeer reports whether keepalived sends its VRRP packets to this address.
 func (o Object) HasPeer(address string) bool {
-	return !o.Unicast() || slices.ContainsFunc(o.vrrpInstances(), func(instance map[string]any) bool {
-		return slices.Contains(texts(instance["unicastPeers"]), address)
-	})
+	return !o.Unicast() || slices.Contains(o.Peers(), address)
 }
 
 // UnicastSource returns the address from which keepalived sends its VRRP packets, or "" with multicast.

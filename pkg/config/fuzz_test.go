@@ -98,7 +98,7 @@ func FuzzObject(f *testing.F) {
 		if len(changes) > 0 || !same(again, changed) {
 			t.Fatalf("a second ForController changes more: %v", changes)
 		}
-		if paths := changed.Differences(changed); len(paths) > 0 {
+		if paths := changed.Changes(changed, nil); len(paths) > 0 {
 			t.Fatalf("the object differs from itself at %v", paths)
 		}
 	})

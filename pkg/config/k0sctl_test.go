@@ -39,7 +39,7 @@ func TestFilesThatK0sctlApplies(t *testing.T) {
 		"a Windows controller":                    {clusterWith(controller+"os: windows}\n", "{}"), "", "spec.hosts[1].os workers"},
 		"a host that k0sctl removes":              {clusterWith(controller+"reset: true}\n", "{}"), "spec.hosts[1].reset", ""},
 		"hooks":                                   {clusterWith(worker+"hooks: {connect: {after: [a]}, install: {before: [b, ], after: [c]}}}\n", "{}"), "", ""},
-		"hooks for an upgrade":                    {clusterWith(worker+"hooks: {upgrade: {before: [a]}}}\n", "{}"), "spec.hosts[1].hooks.upgrade.before", ""},
+		"hooks for a backup":                      {clusterWith(worker+"hooks: {backup: {before: [a]}}}\n", "{}"), "spec.hosts[1].hooks.backup.before", ""},
 		"k0s from a file on the host":             {clusterWith(worker+"k0sDownloadURL: 'file:///opt/k0s-%v'}\n", "{}"), "", ""},
 		"an empty flag":                           {clusterWith(worker+"installFlags: ['${EMPTY}', ]}\n", "{}"), "", ""},
 		"another configuration file":              {clusterWith(controller+"installFlags: [--config /etc/k0s.yaml]}\n", "{}"), "spec.hosts[1].installFlags[0]", ""},

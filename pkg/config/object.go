@@ -3,7 +3,6 @@ package config
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -245,61 +244,6 @@ func (o Object) parent(names ...string) map[string]any {
 		m = next
 	}
 	return m
-}
-
-// Differences returns the paths, such as spec.api.port, of the fields in o that are different or missing in the running
-// configuration. It ignores fields that only the running configuration has, because k0s adds defaults. It also ignores additional
-// SANs, metadata, and the addresses that are different for each controller.
-func (o Object) Differences(running Object) []string {
-	var paths []string
-	addDifferences(&paths, "", map[string]any(o), map[string]any(running))
-	slices.Sort(paths)
-	return paths
-}
-
-func addDifferences(paths *[]string, path string, desired, running any) {
-	switch path {
-	case "apiVersion", "kind", "metadata", "status", "spec.api.address", "spec.storage.etcd.peerAddress":
-		return
-	case "spec.api.sans":
-		have := Object{"spec": map[string]any{"api": map[string]any{"sans": running}}}.SANs()
-		for _, san := range (Object{"spec": map[string]any{"api": map[string]any{"sans": desired}}}).SANs() {
-			if !slices.ContainsFunc(have, func(s string) bool { return SameAddress(s, san) }) {
-				*paths = append(*paths, path)
-				return
-			}
-		}
-		return
-	case "spec.api.port":
-		running = orDefault(running, DefaultAPIPort)
-	case "spec.api.k0sApiPort":
-		running = orDefault(running, DefaultK0sAPIPort)
-	case "spec.konnectivity.agentPort":
-		running = orDefault(running, DefaultKonnectivityPort)
-	case "spec.storage.type":
-		running = orDefault(running, "etcd")
-	}
-	if m, ok := desired.(map[string]any); ok && (len(m) > 0 || path == "") {
-		other, _ := running.(map[string]any)
-		for _, key := range slices.Sorted(maps.Keys(m)) {
-			child := key
-			if path != "" {
-				child = path + "." + key
-			}
-			addDifferences(paths, child, m[key], other[key])
-		}
-		return
-	}
-	if !equal(desired, running) {
-		*paths = append(*paths, path)
-	}
-}
-
-func orDefault(v, defaultValue any) any {
-	if v == nil {
-		return defaultValue
-	}
-	return v
 }
 
 // equal compares values like k0s. It ignores the types of numbers, and treats empty values like missing ones.

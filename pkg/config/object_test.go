@@ -100,7 +100,7 @@ func TestObjectFromJSON(t *testing.T) {
 	if o.APIPort() != 7443 || !slices.Equal(o.SANs(), []string{"a"}) {
 		t.Errorf("got port %d, SANs %v", o.APIPort(), o.SANs())
 	}
-	if paths := parseObject(t, "spec: {api: {port: 7443, sans: [a]}}").Differences(o); len(paths) > 0 {
+	if paths := parseObject(t, "spec: {api: {port: 7443, sans: [a]}}").Changes(o, o); len(paths) > 0 {
 		t.Errorf("got differences at %v", paths)
 	}
 }
@@ -197,38 +197,6 @@ func TestForController(t *testing.T) {
 	}
 	if got, _ := Object(nil).ForController("10.0.0.1", "", nil); got.PeerAddress() != "10.0.0.1" {
 		t.Errorf("nil object: got %v", got)
-	}
-}
-
-func TestDifferences(t *testing.T) {
-	for _, test := range []struct {
-		name, desired, running string
-		want                   []string
-	}{
-		{"empty object", "{}", fullObject, nil},
-		{"identical", fullObject, fullObject, nil},
-		{"controller's own addresses and metadata", "{kind: a, metadata: {name: x}, spec: {api: {address: 1.1.1.1}, storage: {etcd: {peerAddress: 1.1.1.1}}}}",
-			"{kind: b, spec: {api: {address: 2.2.2.2}}}", nil},
-		{"explicit defaults", "{spec: {api: {port: 6443, k0sApiPort: 9443}, konnectivity: {agentPort: 8132}, storage: {type: etcd}}}", "{}", nil},
-		{"other ports", "{spec: {api: {port: 7443}, konnectivity: {agentPort: 1}}}", "{spec: {api: {port: 6443}}}",
-			[]string{"spec.api.port", "spec.konnectivity.agentPort"}},
-		{"additional SAN in the running one", "{spec: {api: {sans: [b, '[FD00::1]']}}}", "{spec: {api: {sans: [a, b, 'fd00:0::1']}}}", nil},
-		{"missing SAN", "{spec: {api: {sans: [a, c]}}}", "{spec: {api: {sans: [a, b]}}}", []string{"spec.api.sans"}},
-		{"empty values", "{spec: {a: {}, b: [], c: null}}", "{}", nil},
-		{"empty and set values", "{spec: {a: {}, b: []}}", "{spec: {a: {x: 1}, b: [1]}}", []string{"spec.a", "spec.b"}},
-		{"integers and floats", "{spec: {a: 1, b: [1.0, {c: 2}]}}", "{spec: {a: 1.0, b: [1, {c: 2}]}}", nil},
-		{"different lists", "{spec: {a: [1, 2], b: [{x: 1}], c: [1], d: [{x: 1}]}}", "{spec: {a: [2, 1], b: [{x: 1, y: 2}], c: 1, d: [1]}}",
-			[]string{"spec.a", "spec.b", "spec.c", "spec.d"}},
-		{"big numbers", "{spec: {a: 18446744073709551615}}", "{spec: {a: 1}}", []string{"spec.a"}},
-		{"fields of list items", "{spec: {a: [{x: 1}]}}", "{spec: {a: [{x: 2}]}}", []string{"spec.a"}},
-		{"different types", "{spec: {a: '1', b: {c: true}}}", "{spec: {a: 1, b: true}}", []string{"spec.a", "spec.b.c"}},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			got := parseObject(t, test.desired).Differences(parseObject(t, test.running))
-			if !slices.Equal(got, test.want) {
-				t.Errorf("got %q, want %q", got, test.want)
-			}
-		})
 	}
 }
 

@@ -58,21 +58,23 @@ func (h *Host) leaveWindows(v value) {
 	}
 }
 
-// read reads the hooks that k0sctl runs when it sets up a host, in the same order.
+// read reads the hooks that k0sctl runs when it sets up or upgrades a host, in the same order.
 func (h *Hooks) read(v value) {
 	v.expect(form{kind: formMap})
 	before := []string{"connect.after", "apply.before", "install.before"}
 	after := []string{"install.after", "apply.after"}
+	used := slices.Concat(before, after, []string{"upgrade.before", "upgrade.after"})
 	commands := map[string][]string{}
 	for _, action := range v.entries() {
 		for _, stage := range action.entries() {
 			name := action.name + "." + stage.name
-			if !slices.Contains(before, name) && !slices.Contains(after, name) {
-				stage.warn("ignored: only %s are used", strings.Join(slices.Concat(before, after), ", "))
+			if !slices.Contains(used, name) {
+				stage.warn("ignored: only %s are used", strings.Join(used, ", "))
 			}
 			commands[name] = stage.texts()
 		}
 	}
+	h.BeforeUpgrade, h.AfterUpgrade = commands["upgrade.before"], commands["upgrade.after"]
 	for _, name := range before {
 		h.Before = append(h.Before, commands[name]...)
 	}
@@ -86,6 +88,10 @@ func (h *Hooks) write() any {
 		nestedField(m, "apply", func(m mapping) {
 			m.field("before", nil, func() any { return h.Before })
 			m.field("after", nil, func() any { return h.After })
+		})
+		nestedField(m, "upgrade", func(m mapping) {
+			m.field("before", nil, func() any { return h.BeforeUpgrade })
+			m.field("after", nil, func() any { return h.AfterUpgrade })
 		})
 	}
 }

@@ -26,7 +26,7 @@ const upgradeFix = "k0s is being upgraded there. Wait until it's done."
 
 // APIServers returns the health of all API servers. address is the URL that clients use, and reach the reason why this machine can't
 // reach the API there. During an upgrade, controllers have different versions.
-func APIServers(servers []APIServer, address string, reach error, upgrading bool, now time.Time) Row {
+func APIServers(servers []APIServer, address string, reach error, upgrading bool, now time.Time, file string) Row {
 	row := Row{ID: "api-servers", Title: "API servers"}
 	ready := 0
 	var versions []string
@@ -56,8 +56,8 @@ func APIServers(servers []APIServer, address string, reach error, upgrading bool
 				"Without a load balancer, they need nodeLocalLoadBalancing to reach every controller.", s.Name, s.Nodes)
 		}
 		if left := s.Expires.Sub(now); !s.Expires.IsZero() && left < renewBefore {
-			row.problem("the certificate of the API server on %s %s\nk0s renews it when it starts. On this host, run:\n"+
-				"  k0s stop; k0s start", s.Name, expiry(left))
+			row.problem("the certificate of the API server on %s %s\nk0s renews it when it starts. To restart it safely, run:\n"+
+				"  %s --restart", s.Name, expiry(left), updateCommand(file))
 		}
 		dates = append(dates, s.Expires)
 		if s.Version != "" && !slices.Contains(versions, s.Version) {
@@ -69,8 +69,7 @@ func APIServers(servers []APIServer, address string, reach error, upgrading bool
 			address, reach)
 	}
 	if len(versions) > 1 && !upgrading {
-		row.problem("the controllers run different versions of k0s: %s\nUpgrade all of them to the same version: "+
-			"https://docs.k0sproject.io/stable/autopilot/", strings.Join(versions, ", "))
+		row.problem("%s", differentVersions("controllers", versions, file))
 	}
 	row.Summary = fmt.Sprintf("%d/%d ready", ready, len(servers))
 	if len(versions) > 0 {

@@ -1,45 +1,61 @@
 package k0s
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
 )
 
-// parseFlags returns the flags on a command line of k0s, without their dashes. A flag without a value is "true". Later values replace
-// earlier ones.
-func parseFlags(args []string) map[string]string {
-	flags := map[string]string{}
-	for i, arg := range args {
-		if !strings.HasPrefix(arg, "--") {
+// parseFlags returns all values of the flags on a command line of k0s, by their long names without dashes. A flag without a value is "true".
+func parseFlags(args []string) map[string][]string {
+	long := map[string]string{"-c": "config", "-d": "debug", "-e": "env", "-l": "logging", "-v": "verbose"}
+	flags := map[string][]string{}
+	for i := 0; i < len(args); i++ {
+		name, value, found := strings.Cut(args[i], "=")
+		if !strings.HasPrefix(name, "-") {
 			continue
 		}
-		name, value, found := strings.Cut(arg[2:], "=")
 		switch {
 		case found:
-		case i+1 < len(args) && !strings.HasPrefix(args[i+1], "-"):
-			value = args[i+1]
+		case i+1 < len(args) && (!strings.HasPrefix(args[i+1], "-") || strings.HasSuffix(name, extraArgs)):
+			i++
+			value = args[i]
 		default:
 			value = "true"
 		}
-		flags[name] = value
+		name = cmp.Or(long[name], strings.TrimLeft(name, "-"))
+		flags[name] = append(flags[name], value)
 	}
 	return flags
 }
 
-// persistentFlags returns the flags that change how k0s runs. It leaves out those that only matter when k0s is installed or joins, and
-// flags that are set to k0s's defaults.
+// extraArgs ends the names of flags whose values are flags of another program.
+const extraArgs = "-extra-args"
+
+// persistentFlags returns the flags that change how k0s runs, with sorted lists. It leaves out those that only matter when k0s is installed
+// or joins, k0s's defaults, and the data directory, which Node adds.
 func persistentFlags(args []string) map[string]string {
-	flags := parseFlags(args)
-	for _, name := range []string{"force", "env", "start", "token-file"} {
-		delete(flags, name)
-	}
-	for name, value := range map[string]string{"config": ConfigPath, "data-dir": DefaultDataDir} {
-		if flags[name] == value {
-			delete(flags, name)
+	flags := map[string]string{}
+	for name, values := range parseFlags(args) {
+		value := values[len(values)-1]
+		switch {
+		case slices.Contains([]string{"force", "env", "start", "token-file", "data-dir"}, name), name == "config" && value == ConfigPath:
+			continue
+		case slices.Contains([]string{"labels", "taints", "disable-components", "feature-gates", "logging"}, name):
+			items := strings.Split(strings.ReplaceAll(strings.Join(values, ","), `"`, ""), ",")
+			if name == "logging" { // `k0s install` adds the default levels of all other components
+				items = slices.DeleteFunc(items, func(item string) bool { return strings.HasSuffix(item, "=info") || strings.HasSuffix(item, "=1") })
+			}
+			slices.Sort(items)
+			value = strings.Join(items, ",")
+		case strings.HasSuffix(name, extraArgs):
+			value = strings.Join(slices.Sorted(strings.FieldsSeq(value)), " ")
+		}
+		if value != "" && value != "false" {
+			flags[name] = value
 		}
 	}
-	maps.DeleteFunc(flags, func(_, value string) bool { return value == "false" || value == "" })
 	return flags
 }
 
@@ -63,14 +79,9 @@ func (i Install) Changes(running []string) []string {
 			lines = append(lines, "+ --"+name+"="+after)
 		case !wanted:
 			lines = append(lines, "- --"+name+"="+before)
-		case !sameItems(before, after):
+		case before != after:
 			lines = append(lines, "--"+name+"="+before+" → "+after)
 		}
 	}
 	return lines
-}
-
-// sameItems compares lists such as "a=b,c=d". k0s changes the order of labels.
-func sameItems(a, b string) bool {
-	return slices.Equal(slices.Sorted(strings.SplitSeq(a, ",")), slices.Sorted(strings.SplitSeq(b, ",")))
 }

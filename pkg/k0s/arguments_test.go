@@ -21,6 +21,10 @@ func TestInstallChanges(t *testing.T) {
 			controller, "controller --disable-components=metrics-server --enable-worker=true --labels=a=b,c=d --profile=small",
 			[]string{"--disable-components=metrics-server → coredns", "- --profile=small"},
 		},
+		"repeated and short flags": {
+			Install{Flags: []string{"--labels", "c=d", "--labels=a=b", "-d", "-l", "kubelet=4", "--kubelet-extra-args", "--max-pods=9"}},
+			"worker --data-dir=/data --debug=true --labels=a=b,c=d --logging=etcd=info,kubelet=4,kube-scheduler=1 --kubelet-extra-args=--max-pods=9", nil,
+		},
 		"worker": {Install{Flags: []string{"--profile=big"}}, "worker --token-file=/etc/k0s/token", []string{"+ --profile=big"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -18,6 +20,9 @@ const (
 	units   = "/etc/systemd/system/"
 	dropIns = ".service.d"
 	dropIn  = dropIns + "/kubectl-ha.conf"
+
+	// k0sctlDropIn is where k0sctl writes them.
+	k0sctlDropIn = dropIns + "/env.conf"
 )
 
 // setEnvironment sets the service's environment variables.
@@ -56,22 +61,59 @@ else
 fi`, EnvironmentPath, units+service+dropIns, units+service+dropIn, service)
 }
 
-// unitVariable matches an environment variable in a unit, in the format of `k0s install --env`.
-const unitVariable = `^Environment="\([A-Za-z0-9_]*\)=\(.*\)"$`
+// variable matches a variable in the format of environmentFile.
+var variable = regexp.MustCompile(`(?m)^(\w+)="((?:[^"\\]|\\.)*)"$`)
 
-// Environment returns the environment variables of the service. Those from `k0s install --env` are in its unit.
-func (n *Node) Environment(ctx context.Context, service string) (map[string]string, error) {
-	out, err := n.Machine.Output(ctx, "cat "+EnvironmentPath+" 2>/dev/null; sed -n 's/"+unitVariable+"/\\1=\"\\2\"/p' "+units+service+
-		".service 2>/dev/null; true", nil)
-	if err != nil {
-		return nil, fmt.Errorf("reading the environment variables of k0s: %w", err)
-	}
-	unescape := strings.NewReplacer(`\\`, `\`, `\"`, `"`, "\\`", "`", `\$`, `$`)
+// parseEnvironment is the inverse of environmentFile.
+func parseEnvironment(text string) map[string]string {
 	variables := map[string]string{}
-	for line := range strings.Lines(out) {
-		if name, value, found := strings.Cut(strings.TrimSpace(line), "="); found {
-			variables[name] = unescape.Replace(strings.TrimSuffix(strings.TrimPrefix(value, `"`), `"`))
+	unescape := regexp.MustCompile(`(?s)\\(.)`)
+	for _, match := range variable.FindAllStringSubmatch(text, -1) {
+		variables[match[1]] = unescape.ReplaceAllString(match[2], "$1")
+	}
+	return variables
+}
+
+// parseUnitEnvironment reads the Environment lines that `k0s install --env` and k0sctl write.
+func parseUnitEnvironment(text string) map[string]string {
+	variables := map[string]string{}
+	for line := range strings.Lines(text) {
+		assignment, found := strings.CutPrefix(strings.TrimSpace(line), "Environment=")
+		if !found {
+			continue
+		}
+		if inner, quoted := strings.CutPrefix(assignment, "'"); quoted {
+			assignment = strings.ReplaceAll(strings.TrimSuffix(inner, "'"), `'"'"'`, "'")
+		} else if inner, err := strconv.Unquote(assignment); err == nil {
+			assignment = inner
+		}
+		name, value, _ := strings.Cut(assignment, "=")
+		variables[name] = value
+	}
+	return variables
+}
+
+// EnvironmentChanges returns one line for each variable that the installation would add (+), remove (-) or change. It leaves out the values.
+func (i Install) EnvironmentChanges(current map[string]string) []string {
+	wanted := map[string]string{}
+	for _, variable := range parseFlags(i.Flags)["env"] {
+		name, value, _ := strings.Cut(variable, "=")
+		wanted[name] = value
+	}
+	maps.Copy(wanted, i.Environment)
+	var lines []string
+	for name, value := range wanted {
+		if before, found := current[name]; !found {
+			lines = append(lines, "+ "+name)
+		} else if before != value {
+			lines = append(lines, name+" gets another value")
 		}
 	}
-	return variables, nil
+	for name := range current {
+		if _, found := wanted[name]; !found {
+			lines = append(lines, "- "+name)
+		}
+	}
+	slices.Sort(lines)
+	return lines
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -127,30 +128,19 @@ func TestOnlyRootCanReadTheEnvironment(t *testing.T) {
 	})
 }
 
-func TestHideEnvironment(t *testing.T) {
-	m := newShellMachine(t, "/run/systemd/system", "/etc/systemd/system", "/etc/k0s")
-	const unit = "/etc/systemd/system/k0scontroller.service"
-	m.write(unit, "[Service]\nExecStart=k0s\nEnvironment=\"HTTPS_PROXY=http://me:hunter2@proxy\"\nEnvironment=\"A=b c\"\n\nRestart=always\n", 0o644)
-	node := &Node{Machine: m}
-	for _, want := range []bool{true, false} {
-		shows, err := node.ShowsEnvironment(t.Context(), ControllerService)
-		if err != nil || shows != want {
-			t.Errorf("got %v, %v", shows, err)
+func TestReinstallReplacesVariablesFromOtherTools(t *testing.T) {
+	m := newShellMachine(t, "/run/systemd/system", units+WorkerService+dropIns)
+	m.write(units+WorkerService+".service", "[Service]\nEnvironment=\"UNIT=a b\"\n", 0o644)
+	m.write(units+WorkerService+k0sctlDropIn, "[Service]\nEnvironment='SAME=it'\"'\"'s'\nEnvironment=GONE=1\nEnvironment=OTHER=1\n", 0o644)
+	install := Install{Flags: []string{"--env", "UNIT=a b"}, Environment: map[string]string{"SAME": "it's", "OTHER": "2", "NEW": `"$a\`}}
+	n := &Node{Machine: m}
+	for _, want := range [][]string{{"+ NEW", "- GONE", "OTHER gets another value"}, nil} {
+		s, err := n.Service(t.Context(), WorkerService)
+		if got := install.EnvironmentChanges(s.Environment); err != nil || !slices.Equal(got, want) {
+			t.Errorf("got %q, %v, want %q", got, err, want)
 		}
-		if shows {
-			if err := node.HideEnvironment(t.Context(), ControllerService); err != nil {
-				t.Fatal(err)
-			}
+		if err := n.Reinstall(t.Context(), install); err != nil {
+			t.Fatal(err)
 		}
-	}
-	m.checkSecret("hunter2")
-	if got := m.read(unit); got != "[Service]\nExecStart=k0s\n\nRestart=always\n" {
-		t.Errorf("got unit %s", got)
-	}
-	if got := m.read(EnvironmentPath); got != "HTTPS_PROXY=\"http://me:hunter2@proxy\"\nA=\"b c\"\n" {
-		t.Errorf("got environment file %s", got)
-	}
-	if got := m.read(controllerDropIn); !strings.Contains(got, EnvironmentPath) {
-		t.Errorf("got drop-in %s", got)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -18,7 +17,8 @@ const formerDir = "/etc/k0s/kubectl-ha.former"
 var formerScript string
 
 // KeepFormer saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an interrupted update
-// has already saved them, it keeps those, because they're the last ones that worked.
+// has already saved them, it keeps those, because they're the last ones that worked. It returns an error if the disk is too full to
+// restart k0s.
 func (n *Node) KeepFormer(ctx context.Context, service string, files ...string) error {
 	if err := n.former(ctx, "keep", service, files); err != nil {
 		return fmt.Errorf("saving k0s's current settings: %w", err)
@@ -42,22 +42,13 @@ func (n *Node) DropFormer(ctx context.Context) error {
 	return nil
 }
 
-// HasFormer reports whether an update of the host was interrupted.
-func (n *Node) HasFormer(ctx context.Context) (bool, error) {
-	out, err := n.Machine.Output(ctx, "if [ -d "+formerDir+" ]; then echo yes; fi", nil)
-	if err != nil {
-		return false, fmt.Errorf("looking for an interrupted update: %w", err)
-	}
-	return strings.TrimSpace(out) == "yes", nil
-}
-
 func (n *Node) former(ctx context.Context, action, service string, files []string) error {
 	saved := slices.Concat([]string{
 		ConfigPath, EnvironmentPath,
-		units + service + ".service", units + service + dropIn, // systemd
+		units + service + ".service", units + service + dropIn, units + service + k0sctlDropIn, // systemd
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
-	arguments := append([]string{action, formerDir, n.binary()}, saved...)
+	arguments := append([]string{action, formerDir, n.binary(), service, n.dataDir()}, saved...)
 	_, err := n.Machine.Output(ctx, "set -- "+shell.Join(arguments)+"\n"+formerScript, nil)
 	return err
 }

@@ -1,35 +1,61 @@
-# Arguments: keep|restore|drop DIRECTORY BINARY FILE...
+# Arguments: keep|restore|drop DIRECTORY BINARY SERVICE DATA_DIRECTORY FILE...
 set -e
-action=$1 dir=$2 binary=$3
-shift 3
+action=$1 dir=$2 binary=$3 service=$4 data=$5
+shift 5
+# save DIRECTORY FILE... adds files that the directory doesn't list yet. The copies have to survive a power loss.
+save() {
+	to=$1
+	shift
+	for file; do
+		! grep -qsxF -- "$file" "$to/list" || continue
+		if [ -e "$file" ]; then
+			mkdir -p "$to/files${file%/*}"
+			cp -p "$file" "$to/files$file"
+			sync "$to/files$file"
+		fi
+		echo "$file" >>"$to/list"
+	done
+	sync "$to/list"
+}
+
 case $action in
 keep)
-	[ ! -d "$dir" ] || exit 0
+	# etcd needs 64 MB for a new log file, and a new k0s version unpacks its components.
+	needed=$((128 + $(stat -c %s "$binary.new" 2>/dev/null || echo 0) * 2 / 1048576))
+	free=$(df -Pk "$data" 2>/dev/null | awk 'NR == 2 { print int($4 / 1024) }')
+	if [ "${free:-$needed}" -lt "$needed" ]; then
+		echo "only $free MB are free in $data, but k0s needs $needed MB to restart: delete files that you don't need" >&2
+		exit 1
+	fi
+	if [ -d "$dir" ]; then
+		save "$dir" "$@"
+		exit
+	fi
 	rm -rf "$dir.part"
-	mkdir -p -m 0700 "$dir.part/files"
-	for file; do
-		echo "$file" >>"$dir.part/list"
-		[ ! -e "$file" ] || { mkdir -p "$dir.part/files${file%/*}" && cp -p "$file" "$dir.part/files$file"; }
-	done
+	mkdir -p -m 0700 "$dir.part"
+	save "$dir.part" "$@"
 	# The binary is replaced by a rename, so that a link is enough.
 	ln -f "$binary" "$binary.former" 2>/dev/null || cp -p "$binary" "$binary.former"
 	mv "$dir.part" "$dir"
+	sync "${dir%/*}"
 	;;
 restore)
 	while read -r file; do
 		if [ ! -e "$dir/files$file" ]; then
 			rm -f "$file"
 		elif [ ! "$file" -ef "$dir/files$file" ]; then
+			target=$(readlink -f "$file") # a symbolic link stays one
 			# If the disk is full, a link still works.
-			cp -p "$dir/files$file" "$file.part" 2>/dev/null || ln -f "$dir/files$file" "$file.part"
-			mv -f "$file.part" "$file"
+			cp -p "$dir/files$file" "$target.part" 2>/dev/null || ln -f "$dir/files$file" "$target.part"
+			mv -f "$target.part" "$target"
 		fi
 	done <"$dir/list"
 	if [ ! "$binary" -ef "$binary.former" ]; then
 		ln -f "$binary.former" "$binary.part" 2>/dev/null || cp -p "$binary.former" "$binary.part"
 		mv -f "$binary.part" "$binary"
 	fi
-	[ ! -d /run/systemd/system ] || systemctl daemon-reload
+	# `k0s install --force` first disables the service. This also reloads its unit.
+	[ ! -d /run/systemd/system ] || systemctl -q enable "$service"
 	;;
 drop)
 	rm -rf "$dir.part"

@@ -25,8 +25,8 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	}
 	change()
 	change() // an interrupted update runs again: the saved settings stay the same
-	if interrupted, err := n.HasFormer(t.Context()); err != nil || !interrupted {
-		t.Errorf("HasFormer: %t, %v", interrupted, err)
+	if s, err := n.Service(t.Context(), ControllerService); err != nil || !s.Interrupted {
+		t.Errorf("got %+v, %v", s, err)
 	}
 	for range 2 { // it can be interrupted, too
 		if err := n.RestoreFormer(t.Context(), ControllerService); err != nil {
@@ -39,8 +39,8 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	if err := n.DropFormer(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if left, err := n.HasFormer(t.Context()); err != nil || left {
-		t.Errorf("HasFormer after DropFormer: %t, %v", left, err)
+	if s, err := n.Service(t.Context(), ControllerService); err != nil || s.Interrupted {
+		t.Errorf("after DropFormer: %+v, %v", s, err)
 	}
 	if got := m.contents(binary + ".former"); len(got) > 0 {
 		t.Error("DropFormer left the former binary")

@@ -56,7 +56,7 @@ func (i Install) Args() []string {
 	return append(args, "--force")
 }
 
-// Install installs the service. It replaces an existing one, so only call it on a host that hasn't joined a cluster yet.
+// Install installs the service. It replaces an existing one.
 func (n *Node) Install(ctx context.Context, install Install) error {
 	err := n.setEnvironment(ctx, install.service(), install.Environment)
 	if err == nil {
@@ -66,6 +66,15 @@ func (n *Node) Install(ctx context.Context, install Install) error {
 		return fmt.Errorf("installing the k0s service: %w", err)
 	}
 	return nil
+}
+
+// Reinstall replaces the service of a host that has joined a cluster, including the environment variables from k0sctl. It doesn't restart k0s.
+func (n *Node) Reinstall(ctx context.Context, install Install) error {
+	file := units + install.service() + k0sctlDropIn
+	if _, err := n.Machine.Output(ctx, "[ ! -e "+file+" ] || sed -i '/^Environment=/d' "+file, nil); err != nil {
+		return fmt.Errorf("replacing the environment variables in %s: %w", file, err)
+	}
+	return n.Install(ctx, install)
 }
 
 // Start starts the controller's service, unless it's already running.

@@ -11,10 +11,10 @@ import (
 
 // readErrors prints the lines of k0s's recent log that can say why a process has ended. k0s's log contains the output of its components, which
 // can have thousands of other lines. With OpenRC, the log is a file.
-const readErrors = `{ journalctl -q -o cat --since=-5min -u ` + ControllerService + ` || tail -n 20000 /var/log/k0s.err; } 2>/dev/null | ` +
+const readErrors = `{ journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService + ` || tail -n 20000 /var/log/k0s.err; } 2>/dev/null | ` +
 	`grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided' | tail -n 200`
 
-// LastError returns the last error in k0s's recent log that explains why the API server isn't ready. If there's none, it returns "".
+// LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
 func (n *Node) LastError(ctx context.Context) string {
 	log, err := n.Machine.Output(ctx, readErrors, nil)
 	if err != nil {
@@ -41,7 +41,7 @@ func lastError(log string) string {
 			other = text
 		}
 	}
-	for _, component := range []string{"etcd", "kube-apiserver", ""} {
+	for _, component := range []string{"etcd", "kube-apiserver", "", "containerd", "kubelet", "kube-controller-manager", "kube-scheduler"} {
 		if text := last[component]; text != "" {
 			return shorten(withoutSecrets(text))
 		}

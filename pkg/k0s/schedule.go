@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"maps"
 	"path"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -148,19 +147,6 @@ func parseSchedule(text string) (*BackupSchedule, error) {
 		return nil, err
 	}
 	return s, nil
-}
-
-// variable matches a variable in the format of environmentFile.
-var variable = regexp.MustCompile(`(?m)^(\w+)="((?:[^"\\]|\\.)*)"$`)
-
-// parseEnvironment is the inverse of environmentFile.
-func parseEnvironment(text string) map[string]string {
-	variables := map[string]string{}
-	unescape := regexp.MustCompile(`(?s)\\(.)`)
-	for _, match := range variable.FindAllStringSubmatch(text, -1) {
-		variables[match[1]] = unescape.ReplaceAllString(match[2], "$1")
-	}
-	return variables
 }
 
 // HasBackupSchedule reports whether the controller has exactly this schedule, and its timer is running.

@@ -33,11 +33,9 @@ type Status struct {
 // ExternalAddress returns the spec.api.externalAddress with which the process started.
 func (s *Status) ExternalAddress() string { return s.ClusterConfig.Spec.API.ExternalAddress }
 
-// Disables reports whether --disable-components contains the component. k0s accepts a list, whose items can be in double quotes.
+// Disables reports whether --disable-components contains the component.
 func (s *Status) Disables(component string) bool {
-	return slices.ContainsFunc(s.flag("--disable-components"), func(list string) bool {
-		return slices.Contains(strings.Split(strings.ReplaceAll(list, `"`, ""), ","), component)
-	})
+	return slices.Contains(strings.Split(persistentFlags(s.Args)["disable-components"], ","), component)
 }
 
 // DynamicConfig reports whether most of k0s's configuration is in the ClusterConfig object instead of k0s.yaml.
@@ -45,26 +43,11 @@ func (s *Status) DynamicConfig() bool {
 	return persistentFlags(s.Args)["enable-dynamic-config"] == "true"
 }
 
-// KubeletRootDir returns the process's --kubelet-root-dir, or "" for k0s's default.
-func (s *Status) KubeletRootDir() string {
-	if dirs := s.flag("--kubelet-root-dir"); len(dirs) > 0 {
-		return dirs[len(dirs)-1]
-	}
-	return ""
-}
+// EnablesWorker reports whether a controller's command line makes it run a kubelet.
+func (s *Status) EnablesWorker() bool { return persistentFlags(s.Args)["enable-worker"] == "true" }
 
-// flag returns all values of a flag on the process's command line.
-func (s *Status) flag(name string) []string {
-	var values []string
-	for i, arg := range s.Args {
-		if value, found := strings.CutPrefix(arg, name+"="); found {
-			values = append(values, value)
-		} else if arg == name && i+1 < len(s.Args) {
-			values = append(values, s.Args[i+1])
-		}
-	}
-	return values
-}
+// KubeletRootDir returns the process's --kubelet-root-dir, or "" for k0s's default.
+func (s *Status) KubeletRootDir() string { return persistentFlags(s.Args)["kubelet-root-dir"] }
 
 // Status returns the status of the running k0s. If k0s isn't running, it returns an error.
 func (n *Node) Status(ctx context.Context) (*Status, error) {

@@ -3,6 +3,7 @@ package k0s
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -41,11 +42,16 @@ func (v Version) String() string { return v.text }
 // SameVersion reports whether two versions are the same, with or without the leading "v".
 func SameVersion(a, b string) bool { return strings.TrimPrefix(a, "v") == strings.TrimPrefix(b, "v") }
 
-// CheckUpgrade returns an error if a control plane can't be upgraded from one version to another. Kubernetes supports no downgrades, and no
-// skipped minor versions.
+// Before reports whether v contains an older version of Kubernetes than other.
+func (v Version) Before(other Version) bool {
+	return slices.Compare([]int{v.Major, v.Minor, v.Patch}, []int{other.Major, other.Minor, other.Patch}) < 0
+}
+
+// CheckUpgrade returns an error if a host can't be upgraded from one version to another. Kubernetes supports no downgrades, and no skipped
+// minor versions.
 func CheckUpgrade(from, to Version) error {
-	switch older := to.Major < from.Major || to.Major == from.Major && (to.Minor < from.Minor || to.Minor == from.Minor && to.Patch < from.Patch); {
-	case older:
+	switch {
+	case to.Before(from):
 		return fmt.Errorf("can't downgrade k0s from %s to %s: correct the version in the cluster file", from, to)
 	case to.Major > from.Major || to.Minor > from.Minor+1:
 		return fmt.Errorf("can't upgrade k0s from %s to %s at once: upgrade to v%d.%d first", from, to, from.Major, from.Minor+1)

@@ -12,8 +12,10 @@ import (
 const cniDirs = "/etc/cni /opt/cni"
 
 // leftovers lists the files that `k0s reset` leaves behind. In /etc/k0s, users can have files of their own. So the list only has
-// k0s.yaml, join tokens (also k0sctl's), the service's environment variables, RecoveryPath, and k0s's own containerd.toml.
-const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` + RecoveryPath + ` ` + units + ControllerService + dropIn + ` /etc/k0s/k0stoken ` +
+// k0s.yaml, join tokens (also k0sctl's), the service's environment variables, RecoveryPath, the copies of an interrupted update,
+// and k0s's own containerd.toml.
+const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` + RecoveryPath + ` ` +
+	units + ControllerService + dropIn + ` ` + units + WorkerService + dropIn + ` ` + formerDir + ` /etc/k0s/k0stoken ` +
 	ConfigPath + `.part-* ` + TokenPath + `.part-* ` + EnvironmentPath + `.part-*; do
 	[ ! -e "$f" ] || echo "$f"
 done
@@ -38,7 +40,7 @@ func (n *Node) Wipe(ctx context.Context) error {
 		return err
 	}
 	const remove = `{ ` + leftovers + `} | while read -r f; do rm -rf -- "$f"; done
-rmdir /etc/k0s ` + units + ControllerService + dropIns + ` 2>/dev/null || true`
+rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerService + dropIns + ` 2>/dev/null || true`
 	if _, err := n.Machine.Output(ctx, remove, nil); err != nil {
 		return fmt.Errorf("removing k0s's leftover files: %w", err)
 	}

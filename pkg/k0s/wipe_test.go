@@ -11,7 +11,7 @@ import (
 const (
 	listData = "ls -A /data 2>/dev/null | head -n 1"
 	remove   = "{ " + leftovers + `} | while read -r f; do rm -rf -- "$f"; done
-rmdir /etc/k0s /etc/systemd/system/k0scontroller.service.d 2>/dev/null || true`
+rmdir /etc/k0s /etc/systemd/system/k0scontroller.service.d /etc/systemd/system/k0sworker.service.d 2>/dev/null || true`
 )
 
 func TestWipe(t *testing.T) {

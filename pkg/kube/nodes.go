@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -45,6 +46,23 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	}
 	slices.SortFunc(nodes, func(a, b Node) int { return cmp.Compare(a.Name, b.Name) })
 	return nodes, nil
+}
+
+// NodeSince returns a Node. It returns an error unless its kubelet has sent a heartbeat after a time on the host's clock. A Node stays ready
+// for almost a minute without its kubelet.
+func (c *Cluster) NodeSince(ctx context.Context, name string, since time.Time) (Node, error) {
+	lease, err := c.Client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return Node{}, fmt.Errorf("reading the Lease of Node %s: %w", name, err)
+	}
+	if lease.Spec.RenewTime == nil || !lease.Spec.RenewTime.After(since) {
+		return Node{}, fmt.Errorf("the kubelet of Node %s hasn't reported yet", name)
+	}
+	n, err := c.Client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
+	if err != nil {
+		return Node{}, fmt.Errorf("reading Node %s: %w", name, err)
+	}
+	return NodeOf(n), nil
 }
 
 // NodeOf converts a Node object.

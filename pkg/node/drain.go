@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/kubectl/pkg/drain"
 )
@@ -111,34 +112,31 @@ func (d *Drainer) Pods(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// Cordon marks the Node as unschedulable, and reports whether that was a change.
-func (d *Drainer) Cordon(ctx context.Context) (changed bool, err error) {
-	return d.setCordon(ctx, true)
+// cordonAnnotation marks the Nodes that Cordon has cordoned. After an interruption, it tells them from those that the user has cordoned.
+const cordonAnnotation = "kubectl-ha.io/cordoned"
+
+// Cordon marks the Node as unschedulable. If the Node doesn't exist, that's not an error.
+func (d *Drainer) Cordon(ctx context.Context) error {
+	return d.patchIf(ctx, "cordoning", func(n *corev1.Node) bool { return !n.Spec.Unschedulable },
+		`{"metadata":{"annotations":{"`+cordonAnnotation+`":"true"}},"spec":{"unschedulable":true}}`)
 }
 
-// Uncordon marks the Node as schedulable. If the Node doesn't exist, that's not an error.
+// Uncordon undoes Cordon, also that of an earlier run. A Node that the user has cordoned stays unschedulable.
 func (d *Drainer) Uncordon(ctx context.Context) error {
-	_, err := d.setCordon(ctx, false)
-	return err
+	return d.patchIf(ctx, "uncordoning", func(n *corev1.Node) bool { return n.Annotations[cordonAnnotation] != "" },
+		`{"metadata":{"annotations":{"`+cordonAnnotation+`":null}},"spec":{"unschedulable":null}}`)
 }
 
-func (d *Drainer) setCordon(ctx context.Context, cordoned bool) (changed bool, err error) {
-	verb := "uncordoning"
-	if cordoned {
-		verb = "cordoning"
+func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev1.Node) bool, patch string) error {
+	nodes := d.Client.CoreV1().Nodes()
+	node, err := nodes.Get(ctx, d.Name, metav1.GetOptions{})
+	if err == nil && needed(node) {
+		_, err = nodes.Patch(ctx, d.Name, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
 	}
-	node, err := d.Client.CoreV1().Nodes().Get(ctx, d.Name, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return false, nil
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("%s %s: %w", action, d.Name, err)
 	}
-	if err == nil {
-		changed = node.Spec.Unschedulable != cordoned
-		err = drain.RunCordonOrUncordon(d.helper(ctx, 0), node, cordoned)
-	}
-	if err != nil {
-		return false, fmt.Errorf("%s %s: %w", verb, d.Name, err)
-	}
-	return changed, nil
+	return nil
 }
 
 // Drain evicts the pods, and waits until they're deleted.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 )
@@ -201,16 +203,20 @@ func TestCordon(t *testing.T) {
 		}
 		return n.Spec.Unschedulable
 	}
-	for _, want := range []bool{true, false} {
-		if changed, err := d.Cordon(t.Context()); err != nil || changed != want || !cordoned() {
-			t.Errorf("changed %v, want %v; %v", changed, want, err)
+	for range 2 {
+		if err := d.Cordon(t.Context()); err != nil || !cordoned() {
+			t.Errorf("got %v", err)
 		}
 	}
 	if err := d.Uncordon(t.Context()); err != nil || cordoned() {
 		t.Errorf("got %v", err)
 	}
+	_, err := client.CoreV1().Nodes().Patch(t.Context(), "cp3", types.MergePatchType, []byte(`{"spec":{"unschedulable":true}}`), metav1.PatchOptions{})
+	if err := errors.Join(err, d.Cordon(t.Context()), d.Uncordon(t.Context())); err != nil || !cordoned() {
+		t.Errorf("a Node that the user has cordoned must stay cordoned: %v", err)
+	}
 	d.Name = "gone"
-	if changed, err := d.Cordon(t.Context()); err != nil || changed {
-		t.Errorf("deleted Node: got %v, %v", changed, err)
+	if err := d.Cordon(t.Context()); err != nil {
+		t.Errorf("deleted Node: got %v", err)
 	}
 }

@@ -211,9 +211,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 		}
 	}
 	if l.skipDrain() == "" {
-		if d, err := l.drainer(ctx, cp); err != nil {
-			problems = append(problems, err)
-		} else if _, err := d.Pods(ctx); err != nil {
+		if _, err := drainNode("", cp, l).Detail(ctx); err != nil {
 			problems = append(problems, err)
 		}
 	}
@@ -223,7 +221,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 		}
 	}
 	if l.entry != nil && l.EditFile && !op.Options.Fileless() {
-		if _, _, err := l.editedFile(cp.File.Name); err != nil {
+		if _, _, err := l.editedFile(cp.File.Name, l.entry); err != nil {
 			problem("%w, and use --edit-file=false", err)
 		}
 	}

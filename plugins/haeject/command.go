@@ -1,4 +1,4 @@
-// Package haeject implements `kubectl ha-eject`. It drains and removes a controller, healthy or dead. It refuses if etcd could
+// Package haeject implements `kubectl ha-eject`. It drains and removes a controller or worker, healthy or dead. It refuses if etcd could
 // lose its quorum. The steps are in steps.go.
 package haeject
 
@@ -16,7 +16,7 @@ import (
 
 const commandName = "kubectl ha-eject"
 
-const long = `Remove a controller from HAProxy, etcd, Kubernetes and the cluster file.
+const long = `Remove a controller or worker from the cluster and the cluster file.
 
 NODE is the controller's name, its IP address or its etcd member ID. The controller can be dead. The command saves an etcd
 snapshot, drains the Node, removes the controller, and then resets k0s on the host, which deletes its data there. To keep
@@ -24,6 +24,8 @@ the data, use --keep-data. The command refuses to run if etcd could lose its quo
 
 With --replace-with, another host takes its place. It joins before a running controller is removed, but after a dead one
 is removed.
+
+If NODE is a worker, the command drains it, resets k0s on the host, and deletes the Node.
 
 Without -f, the command finds the controllers through your kubeconfig. ha-init has saved how to reach them in the
 ConfigMap kube-system/kubectl-ha. If the command is interrupted, run it again to finish.`
@@ -49,7 +51,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	command := &cobra.Command{
 		Use:           "kubectl-ha_eject NODE [-f FILE] [--replace-with HOST]",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Remove a controller from the control plane",
+		Short:         "Remove a controller or worker",
 		Long:          long,
 		Example:       example,
 		SilenceErrors: true,
@@ -60,7 +62,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			case len(args) > 1:
 				return &cli.UsageError{Err: fmt.Errorf("unexpected argument %q: remove one controller at a time", args[1])}
 			}
-			o.Controller = args[0]
+			o.Name = args[0]
 			return nil
 		},
 		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },

@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -63,7 +64,7 @@ func TestOrder(t *testing.T) {
 	join := []string{"join", "add-to-load-balancer"}
 	end := []string{"remove-from-load-balancer", "delete-objects"}
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp3", ReplacedBy: new(Replacement)})
+	l := w.find(removalOptions{Name: "cp3", ReplacedBy: new(Replacement)})
 	steptest.Order(t, steps(w.op, l), slices.Concat(remove, end)...)
 	steptest.Order(t, l.withJoin(w.op, steps(w.op, l)), slices.Concat(join, remove, end)...)
 	l.first = true
@@ -110,19 +111,19 @@ func TestComplete(t *testing.T) {
 		want   removalOptions
 	}{
 		"defaults": {func(*Options) {}, removalOptions{
-			Controller: "cp1", Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}, Snapshot: "etcd-prod-20260102T030405Z.db", EditFile: true,
+			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, Snapshot: "etcd-prod-20260102T030405Z.db", EditFile: true,
 		}},
 		"--snapshot": {func(o *Options) { o.Snapshot = "mine.db" }, removalOptions{
-			Controller: "cp1", Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}, Snapshot: "mine.db", EditFile: true,
+			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, Snapshot: "mine.db", EditFile: true,
 		}},
 		"--skip-snapshot": {func(o *Options) { o.SkipSnapshot = true }, removalOptions{
-			Controller: "cp1", Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}, EditFile: true,
+			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, EditFile: true,
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
 			o.now = func() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
-			o.File, o.Controller = put(t), "cp1"
+			o.File, o.Name = put(t), "cp1"
 			c.change(o)
 			if err := o.Validate(); err != nil {
 				t.Fatal(err)
@@ -137,7 +138,7 @@ func TestComplete(t *testing.T) {
 func TestCompleteAddsReplacement(t *testing.T) {
 	for target, inFile := range map[string]bool{"10.10.1.2": true, "root@10.10.5.2": false} {
 		o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-		o.File, o.Controller, o.ReplaceWith = put(t), "cp1", target
+		o.File, o.Name, o.ReplaceWith = put(t), "cp1", target
 		if err := o.Complete(); err != nil {
 			t.Fatal(err)
 		}

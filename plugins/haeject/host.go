@@ -35,10 +35,10 @@ func disconnect(title string, lb *loadbalancer.LoadBalancer, l *removal) step.St
 }
 
 // reset deletes k0s's data and configuration from the host.
-func reset(title string, s *machine.Settings, l *removal) step.Step {
-	return machine.Reset(title, s, l.hosts()).SkipIf(func() string {
+func reset(title string, s *machine.Settings, l removalOptions, hosts []*machine.Machine) step.Step {
+	return machine.Reset(title, s, hosts).SkipIf(func() string {
 		switch {
-		case l.host == nil:
+		case len(hosts) == 0:
 			return "the host is unreachable"
 		case l.KeepData:
 			return "disabled by --keep-data"
@@ -106,7 +106,7 @@ func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *con
 }
 
 // removeEntry removes the host's entry from the cluster file.
-func removeEntry(title string, o *operation.Options, l *removal) step.Step {
+func removeEntry(title string, o *operation.Options, l removalOptions, entry *config.Host) step.Step {
 	return step.Step{
 		ID:    "remove-from-file",
 		Title: title,
@@ -114,27 +114,27 @@ func removeEntry(title string, o *operation.Options, l *removal) step.Step {
 			switch {
 			case o.Fileless():
 				return "no cluster file specified", nil
-			case l.entry == nil:
+			case entry == nil:
 				return "the host isn't in the cluster file", nil
 			case !l.EditFile:
-				return "disabled by --edit-file=false: remove the entry for " + l.entry.Conn.String() + " yourself", nil
+				return "disabled by --edit-file=false: remove the entry for " + entry.Conn.String() + " yourself", nil
 			}
-			_, after, err := l.editedFile(o.Cluster.Name)
+			_, after, err := l.editedFile(o.Cluster.Name, entry)
 			if err != nil || after != nil {
 				return "", err
 			}
 			return "already removed", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			before, after, err := l.editedFile(o.Cluster.Name)
+			before, after, err := l.editedFile(o.Cluster.Name, entry)
 			if err != nil {
 				return nil, err
 			}
-			return append([]string{fmt.Sprintf("%s: remove the entry for %s", o.Cluster.Name, l.entry.Conn)},
+			return append([]string{fmt.Sprintf("%s: remove the entry for %s", o.Cluster.Name, entry.Conn)},
 				cli.Diff(o.Cluster.Name, before, after)...), nil
 		},
 		Run: func(context.Context) error {
-			_, err := config.RemoveHost(o.Cluster.Name, l.entry.Conn)
+			_, err := config.RemoveHost(o.Cluster.Name, entry.Conn)
 			return err
 		},
 	}
@@ -142,7 +142,7 @@ func removeEntry(title string, o *operation.Options, l *removal) step.Step {
 
 // editedFile returns the cluster file before and after the removal of the host's entry. after is nil if the file has no such entry. A
 // replacement's entry is added first, because the file needs at least one controller.
-func (l *removal) editedFile(name string) (before, after []byte, err error) {
+func (l removalOptions) editedFile(name string, entry *config.Host) (before, after []byte, err error) {
 	if l.ReplacedBy != nil {
 		before, err = l.ReplacedBy.Entries.Text()
 	} else if before, err = os.ReadFile(name); err != nil {
@@ -151,6 +151,6 @@ func (l *removal) editedFile(name string) (before, after []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	after, err = config.TextWithoutHost(name, before, l.entry.Conn)
+	after, err = config.TextWithoutHost(name, before, entry.Conn)
 	return before, after, err
 }

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -54,19 +53,6 @@ func annotate(title string, cp *controlplane.ControlPlane, l *removal) step.Step
 	}
 }
 
-// drainer returns a Drainer for the controller's Node. It uses the API server of a remaining controller, because the host's own
-// will stop.
-func (l *removal) drainer(ctx context.Context, cp *controlplane.ControlPlane) (*node.Drainer, error) {
-	k, err := cp.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return &node.Drainer{
-		Client: k.Client, Name: l.node.Name, Options: l.Drain,
-		Observe: func(text string) { cp.Report.Host(l.node.Name).Update(text) },
-	}, nil
-}
-
 // skipDrain returns the reason why the Node isn't drained, or an empty string.
 func (l *removal) skipDrain() string {
 	switch {
@@ -86,48 +72,7 @@ func (l *removal) skipDrain() string {
 
 // drainNode cordons and drains the Node. k0s still has to run on the host, because the kubelet uses the local API server.
 func drainNode(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
-	cordoned := false // by this run
-	return step.Step{
-		ID:    "drain-node",
-		Title: title,
-		Skip:  func(context.Context) (string, error) { return l.skipDrain(), nil },
-		Detail: func(ctx context.Context) ([]string, error) {
-			d, err := l.drainer(ctx, cp)
-			if err != nil {
-				return nil, err
-			}
-			pods, err := d.Pods(ctx)
-			if err != nil {
-				return nil, err
-			}
-			lines := []string{"cordon " + l.node.Name}
-			for _, pod := range pods {
-				lines = append(lines, "evict "+pod)
-			}
-			return lines, nil
-		},
-		Run: func(ctx context.Context) error {
-			d, err := l.drainer(ctx, cp)
-			if err != nil {
-				return err
-			}
-			if cordoned, err = d.Cordon(ctx); err != nil {
-				return err
-			}
-			if err := d.Drain(ctx, cp.Timeout); err != nil {
-				return fmt.Errorf("%w: see --timeout, --disable-eviction and --skip-drain", err)
-			}
-			cp.Report.Host(d.Name).Done("drained")
-			return nil
-		},
-		Undo: func(ctx context.Context) error {
-			d, err := l.drainer(ctx, cp)
-			if err != nil || !cordoned {
-				return err
-			}
-			return d.Uncordon(ctx)
-		},
-	}
+	return controlplane.DrainNode(title, cp, l.nodeName, l.Drain).SkipIf(l.skipDrain)
 }
 
 // findNode returns the controller's Node, or nil if it has none. A Node with the same name but without the control-plane label

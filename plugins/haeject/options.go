@@ -3,16 +3,13 @@ package haeject
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
 	"github.com/spf13/pflag"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -25,13 +22,14 @@ type Options struct {
 	SkipSnapshot bool
 	ReplaceWith  string // [USER@]HOST[:PORT]; empty for none
 
-	now func() time.Time
+	workers []*config.Host // in the cluster file; the command only connects to them if NODE isn't a controller
+	now     func() time.Time
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
 	return &Options{
 		Options:        operation.NewOptions(streams),
-		removalOptions: removalOptions{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}, EditFile: true},
+		removalOptions: removalOptions{DrainFlags: operation.NewDrainFlags(), EditFile: true},
 		now:            time.Now,
 	}
 }
@@ -49,23 +47,12 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 		"continue even if NODE is running but can't be reached over SSH; you then have to reset it yourself")
 	flags.BoolVar(&o.AllowUnhealthy, "allow-unhealthy", false,
 		"continue even if other controllers are down, too, as long as etcd keeps its quorum")
-	flags.BoolVar(&o.Drain.Force, "force", false, "continue even if there are pods that no Deployment, StatefulSet or similar would recreate")
 	flags.BoolVar(&o.KeepData, "keep-data", false, "stop and disable k0s on the host, but keep its data")
 	flags.BoolVar(&o.EditFile, "edit-file", o.EditFile, "remove NODE from the cluster file, and add its replacement")
 	flags.StringVar(&o.Snapshot, "snapshot", "",
 		"file for the etcd snapshot that's taken first (default etcd-CLUSTER-TIME.db in the current directory)")
 	flags.BoolVar(&o.SkipSnapshot, "skip-snapshot", false, "don't take an etcd snapshot")
-	flags.BoolVar(&o.SkipDrain, "skip-drain", false, "don't drain the Node")
-	flags.IntVar(&o.Drain.GracePeriod, "grace-period", o.Drain.GracePeriod,
-		"seconds that each pod gets to terminate; if negative, the pod's own setting applies")
-	flags.BoolVar(&o.Drain.IgnoreDaemonSets, "ignore-daemonsets", o.Drain.IgnoreDaemonSets, "ignore pods that DaemonSets manage")
-	flags.BoolVar(&o.Drain.DeleteEmptyDirData, "delete-emptydir-data", false, "continue even if there are pods using emptyDir "+
-		"volumes, whose data is deleted")
-	flags.BoolVar(&o.Drain.DisableEviction, "disable-eviction", false, "delete pods instead of evicting them, which bypasses "+
-		"PodDisruptionBudgets")
-	flags.StringVar(&o.Drain.PodSelector, "pod-selector", "", "drain only pods with these labels, as KEY=VALUE,...")
-	flags.IntVar(&o.Drain.SkipWait, "skip-wait-for-delete-timeout", 0,
-		"if greater than 0, don't wait for pods whose deletion began more than this many seconds ago")
+	o.DrainFlags.AddTo(flags)
 }
 
 // Complete reads the cluster file, adds an entry for the replacement, and chooses a name for the snapshot.
@@ -83,7 +70,7 @@ func (o *Options) Complete() error {
 		}
 		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
 	}
-	// This command doesn't work on workers.
+	o.workers = o.Cluster.Cluster.Workers()
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
 	if o.Snapshot == "" && !o.SkipSnapshot {
 		o.Snapshot = o.LocalFile("etcd", ".db", o.now())
@@ -93,15 +80,12 @@ func (o *Options) Complete() error {
 
 // Validate checks the argument and flags.
 func (o *Options) Validate() error {
-	err := o.Options.Validate()
-	if o.Controller == "" {
+	err := errors.Join(o.Options.Validate(), o.DrainFlags.Validate())
+	if o.Name == "" {
 		err = errors.Join(err, errors.New("NODE is empty"))
 	}
 	if o.ReplaceWith != "" {
 		err = errors.Join(err, config.CheckTarget(o.ReplaceWith))
-	}
-	if _, wrong := labels.Parse(o.Drain.PodSelector); wrong != nil {
-		err = errors.Join(err, fmt.Errorf("--pod-selector: %w: write it as KEY=VALUE, with commas between several", wrong))
 	}
 	if o.Snapshot != "" && o.SkipSnapshot {
 		err = errors.Join(err, errors.New("--snapshot and --skip-snapshot exclude each other: use one of them"))
@@ -121,6 +105,9 @@ func (o *Options) Run(ctx context.Context) error {
 		find = checkReplacement
 	}
 	l, err := find(ctx, op, o.removalOptions)
+	if errors.Is(err, errUnknown) {
+		return o.removeWorker(ctx, op, err)
+	}
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
@@ -20,11 +19,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// removalOptions says which controller to remove, and how.
+// removalOptions says which host to remove, and how.
 type removalOptions struct {
-	Controller  string // its name, address or etcd member ID
-	Drain       node.Options
-	SkipDrain   bool
+	operation.DrainFlags
+	Name        string // its name, address or etcd member ID
 	Snapshot    string // path on this machine; empty for no snapshot
 	AllowSingle bool   // continue even if only one controller remains
 	// AllowUnreachable allows removing a controller that's running but can't be stopped, because SSH to its host fails.
@@ -120,7 +118,7 @@ func (l *removal) name() string {
 	case l.etcdMember != "":
 		return l.etcdMember
 	}
-	return l.Controller
+	return l.Name
 }
 
 // target returns the servers that HAProxy may have for the controller: one for each of its addresses.
@@ -159,7 +157,7 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	if len(cp.Controllers) == 0 {
 		return nil, fmt.Errorf("couldn't connect to any controller in %s:\n%w", cp.File.Name, errors.Join(cp.Problems()...))
 	}
-	if named, err := identify(r.Controller, identities(cp, etcd.State{})); err == nil && !r.AllowUnhealthy {
+	if named, err := identify(r.Name, identities(cp, etcd.State{})); err == nil && !r.AllowUnhealthy {
 		cp.AwaitMembers(ctx, newRemoval(named, r).entry)
 	}
 	s, _, err := cp.Ask(ctx, cp.Controllers)
@@ -167,7 +165,7 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 		return nil, fmt.Errorf("no etcd member responds:\n%w", errors.Join(append(cp.Problems(), err)...))
 	}
 	known := identities(cp, s)
-	found, err := identify(r.Controller, known)
+	found, err := identify(r.Name, known)
 	if err != nil {
 		return nil, &cli.UsageError{Err: err}
 	}
@@ -188,14 +186,14 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	for _, o := range objects {
 		known = append(known, identityOfEtcdMember(o))
 	}
-	if found, err = identify(r.Controller, known); err != nil {
+	if found, err = identify(r.Name, known); err != nil {
 		return nil, &cli.UsageError{Err: err}
 	}
 	if len(found) == 0 && l.isReplaced(cp, s) {
 		return l, nil
 	}
 	if len(found) == 0 {
-		return nil, l.unknown(ctx, cp, k, s)
+		return nil, l.unknown(cp, s)
 	}
 	l = newRemoval(found, r)
 	l.k0sName = k0sName(found, known)
@@ -256,19 +254,11 @@ func (l *removal) survivor(cp *controlplane.ControlPlane, s etcd.State) *control
 	return cp.Controllers[i]
 }
 
+// errUnknown means that the argument doesn't match any controller. The command only reports it if no worker matches either.
+var errUnknown = errors.New("isn't a controller or worker")
+
 // unknown returns the error for an argument that doesn't match any controller.
-func (l *removal) unknown(ctx context.Context, cp *controlplane.ControlPlane, k *kube.Cluster, s etcd.State) error {
-	nodes, err := k.Nodes(ctx)
-	if err != nil {
-		return cp.Seed.At(err)
-	}
-	address, _ := netip.ParseAddr(l.Controller) // a name becomes the zero value, which matches no Node
-	for _, n := range nodes {
-		if !n.ControlPlane && (strings.EqualFold(n.Name, l.Controller) || slices.Contains(n.Addresses, address.Unmap())) {
-			return &cli.UsageError{Err: fmt.Errorf("%s is a worker: drain it with kubectl drain, run `k0s stop` and `k0s reset` on it, "+
-				"and delete its Node", l.Controller)}
-		}
-	}
+func (l *removal) unknown(cp *controlplane.ControlPlane, s etcd.State) error {
 	names := make([]string, len(s.Members))
 	for i, m := range s.Members {
 		names[i] = m.String()
@@ -277,7 +267,7 @@ func (l *removal) unknown(ctx context.Context, cp *controlplane.ControlPlane, k 
 	if l.ReplacedBy != nil {
 		hint = ". To add the new host, run: kubectl ha-join " + l.ReplacedBy.Host().Conn.String()
 	}
-	return fmt.Errorf("%q isn't a controller of %s (etcd members: %s): it may have been removed already%s", l.Controller, cp.File.Name,
+	return fmt.Errorf("%q %w of %s (etcd members: %s): it may have been removed already%s", l.Name, errUnknown, cp.File.Name,
 		strings.Join(names, ", "), hint)
 }
 

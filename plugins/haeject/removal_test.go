@@ -106,7 +106,7 @@ func twoMembers(w *world) { w.Drop(0xc3) }
 
 func TestSeedIsARemainingController(t *testing.T) {
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp1"})
+	l := w.find(removalOptions{Name: "cp1"})
 	if w.cp().Seed.Name() != "cp2" || names(w.cp().Controllers) != "cp2 cp3" {
 		t.Errorf("got seed %s, controllers %s", w.cp().Seed.Name(), names(w.cp().Controllers))
 	}
@@ -126,7 +126,7 @@ func moved(w *world) {
 func TestMovedHostIsFoundByItsEtcd(t *testing.T) {
 	w := newWorld(t, twoMembers, moved)
 	w.Moved[netip.MustParseAddr("10.10.3.3")] = 0xb2
-	l := w.find(removalOptions{Controller: "10.10.3.3"})
+	l := w.find(removalOptions{Name: "10.10.3.3"})
 	if l.member.ID != 0xb2 || l.etcdMember != "cp2" {
 		t.Errorf("got member %x, EtcdMember %q", l.member.ID, l.etcdMember)
 	}
@@ -141,7 +141,7 @@ func TestOldAddressOfReinstalledHostIsNotUsed(t *testing.T) {
 		reinstall(w.Hosts["10.10.3.3"])
 		w.Hosts["10.10.1.2"] = machinetest.NewHost(w.t, config.Connection{}, "stranger", "10.10.1.2")
 	})
-	l := w.find(removalOptions{Controller: "cp2"})
+	l := w.find(removalOptions{Name: "cp2"})
 	w.state(l)
 	if got := names(w.cp().Inspected()); l.member.ID != 0xb2 || got != "cp1 cp2 cp3" {
 		t.Errorf("got member %x; connected to %s", l.member.ID, got)
@@ -157,7 +157,7 @@ func TestMovedHostIsStillAMember(t *testing.T) {
 
 func TestHostWithUnknownMemberIsRefused(t *testing.T) {
 	w := newWorld(t, twoMembers, moved) // its etcd doesn't respond
-	l := w.find(removalOptions{Controller: "10.10.3.3"})
+	l := w.find(removalOptions{Name: "10.10.3.3"})
 	machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op), "can't tell which etcd member")
 }
 
@@ -182,13 +182,13 @@ func TestWorkerCannotImpersonateAController(t *testing.T) {
 	for i, address := range []string{"10.10.0.2", "10.10.1.2", "10.10.2.2"} {
 		claim(w, fmt.Sprintf("impostor%d", i+1), address)
 	}
-	if _, err := findRemoval(t.Context(), w.cp(), removalOptions{Controller: "impostor1"}); cli.ExitCode(err) != cli.ExitError {
+	if _, err := findRemoval(t.Context(), w.cp(), removalOptions{Name: "impostor1"}); cli.ExitCode(err) != cli.ExitError {
 		t.Errorf("the worker's name matches a controller: %v", err)
 	}
 	for _, argument := range []string{"cp1", "10.10.0.2"} {
 		w := newWorld(t)
 		claim(w, "impostor", "10.10.0.2")
-		if l := w.find(removalOptions{Controller: argument}); l.member.ID != 0xa1 || l.node.Name != "cp1" || l.k0sName != "cp1" {
+		if l := w.find(removalOptions{Name: argument}); l.member.ID != 0xa1 || l.node.Name != "cp1" || l.k0sName != "cp1" {
 			t.Errorf("%s: got member %x, Node %s", argument, l.member.ID, l.node.Name)
 		}
 	}
@@ -221,7 +221,7 @@ func TestRenamedNode(t *testing.T) {
 	for _, argument := range []string{"cp2", "prod-2"} {
 		for state, change := range map[string]func(w *world){"reachable": func(*world) {}, "unreachable": dead("10.10.1.2")} {
 			w := newWorld(t, renameNodes, change)
-			l := w.find(removalOptions{Controller: argument})
+			l := w.find(removalOptions{Name: argument})
 			if l.member.ID != 0xb2 || l.node == nil || l.node.Name != "prod-2" {
 				t.Fatalf("%s, %s: got member %x, Node %+v", argument, state, l.member.ID, l.node)
 			}
@@ -236,12 +236,12 @@ func TestRenamedNode(t *testing.T) {
 func TestUnreachableHostIsFoundByEtcdAndAPI(t *testing.T) {
 	w := newWorld(t, dead("10.10.0.2"))
 	for _, argument := range []string{"cp1", "10.10.0.2", "a1"} {
-		if l := newWorld(t, dead("10.10.0.2")).find(removalOptions{Controller: argument}); l.name() != "cp1" || l.host != nil || l.entry == nil ||
+		if l := newWorld(t, dead("10.10.0.2")).find(removalOptions{Name: argument}); l.name() != "cp1" || l.host != nil || l.entry == nil ||
 			l.member.ID != 0xa1 || l.problem == nil {
 			t.Errorf("%s: got %+v", argument, l)
 		}
 	}
-	l := w.find(removalOptions{Controller: "cp1"})
+	l := w.find(removalOptions{Name: "cp1"})
 	machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), w.state(l)))
 }
 
@@ -253,7 +253,7 @@ func TestArgumentIsNotAController(t *testing.T) {
 		"cp9": {cli.ExitError, "it may have been removed already"},
 		"w1":  {cli.ExitUsage, "w1 is a worker"},
 	} {
-		_, err := findRemoval(t.Context(), newWorld(t).cp(), removalOptions{Controller: argument})
+		_, err := findRemoval(t.Context(), newWorld(t).cp(), removalOptions{Name: argument})
 		if cli.ExitCode(err) != c.code || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: got %v", argument, err)
 		}
@@ -283,7 +283,7 @@ func TestJudge(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			c.removal.Controller = c.controller
+			c.removal.Name = c.controller
 			l := w.find(c.removal)
 			machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), w.state(l)), c.want...)
 		})
@@ -305,9 +305,9 @@ func TestAllowUnhealthy(t *testing.T) {
 		removal removalOptions
 		want    []string
 	}{
-		"without the flag": {removalOptions{Controller: "cp3"}, []string{"cp5 (e5) is unreachable", "cp3 (c3) isn't the only unhealthy member: bring the others back first, or use --allow-unhealthy"}},
-		"with the flag":    {removalOptions{Controller: "cp3", AllowUnhealthy: true}, nil},
-		"healthy member":   {removalOptions{Controller: "cp2", AllowUnhealthy: true}, []string{"cp3 (c3) is unreachable", "cp5 (e5) is unreachable", "would lose its quorum"}},
+		"without the flag": {removalOptions{Name: "cp3"}, []string{"cp5 (e5) is unreachable", "cp3 (c3) isn't the only unhealthy member: bring the others back first, or use --allow-unhealthy"}},
+		"with the flag":    {removalOptions{Name: "cp3", AllowUnhealthy: true}, nil},
+		"healthy member":   {removalOptions{Name: "cp2", AllowUnhealthy: true}, []string{"cp3 (c3) is unreachable", "cp5 (e5) is unreachable", "would lose its quorum"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, fiveMembers)
@@ -328,7 +328,7 @@ func TestAllowUnhealthy(t *testing.T) {
 
 func TestLastControllerCannotBeRemoved(t *testing.T) {
 	w := newWorld(t, one)
-	_, err := findRemoval(t.Context(), w.cp(), removalOptions{Controller: "cp1", AllowSingle: true})
+	_, err := findRemoval(t.Context(), w.cp(), removalOptions{Name: "cp1", AllowSingle: true})
 	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "cp1 (a1) is the last voting member") {
 		t.Errorf("got %v", err)
 	}
@@ -336,7 +336,7 @@ func TestLastControllerCannotBeRemoved(t *testing.T) {
 
 func TestUpgradePreventsRemoval(t *testing.T) {
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp3"})
+	l := w.find(removalOptions{Name: "cp3"})
 	plan := &unstructured.Unstructured{Object: map[string]any{
 		"apiVersion": "autopilot.k0sproject.io/v1beta2", "kind": "Plan", "metadata": map[string]any{"name": "autopilot"},
 	}}
@@ -366,7 +366,7 @@ func TestRemovalKeepsQuorum(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			l := w.find(removalOptions{Controller: c.controller, AllowSingle: true})
+			l := w.find(removalOptions{Name: c.controller, AllowSingle: true})
 			w.op.LoadBalancer.Hosts = nil // the end-to-end tests cover HAProxy
 			removedWhenStopped := false
 			if l.host != nil {
@@ -410,7 +410,7 @@ func withoutLooks(log string) string {
 
 func TestRemovalStopsIfAnotherMemberFails(t *testing.T) {
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp3"})
+	l := w.find(removalOptions{Name: "cp3"})
 	w.host(l).OnStop = func() { w.Silent[0xb2], w.Silent[0xc3] = true, true }
 	s := l.untilRemoved([]step.Step{removeMember("", w.cp(), w.op.LoadBalancer, l)})[0]
 	err := s.Run(t.Context())
@@ -430,11 +430,11 @@ func TestRemovalStopsIfAnotherMemberFails(t *testing.T) {
 
 func TestMoveLeader(t *testing.T) {
 	w := newWorld(t)
-	if reason, err := moveLeader("", w.cp(), w.find(removalOptions{Controller: "cp2"})).Skip(t.Context()); err != nil || reason != "cp2 isn't the leader" {
+	if reason, err := moveLeader("", w.cp(), w.find(removalOptions{Name: "cp2"})).Skip(t.Context()); err != nil || reason != "cp2 isn't the leader" {
 		t.Errorf("got %q, %v", reason, err)
 	}
 	w = newWorld(t)
-	s := moveLeader("", w.cp(), w.find(removalOptions{Controller: "cp1"}))
+	s := moveLeader("", w.cp(), w.find(removalOptions{Name: "cp1"}))
 	if lines, err := s.Detail(t.Context()); err != nil || !slices.Equal(lines, []string{"from cp1 (a1) to cp2 (b2)"}) {
 		t.Errorf("got %q, %v", lines, err)
 	}
@@ -448,7 +448,7 @@ func TestMoveLeader(t *testing.T) {
 
 func TestSnapshotBeforeRemoval(t *testing.T) {
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp2", Snapshot: filepath.Join(t.TempDir(), "etcd.db")})
+	l := w.find(removalOptions{Name: "cp2", Snapshot: filepath.Join(t.TempDir(), "etcd.db")})
 	s := snapshot("", w.cp(), l)
 	if err := s.Run(t.Context()); err != nil || w.Did() != "b2 is copied" {
 		t.Errorf("got %q, %v", w.Did(), err)
@@ -464,7 +464,7 @@ func TestSnapshotBeforeRemoval(t *testing.T) {
 
 func TestOtherControllersKeepTheirObjects(t *testing.T) {
 	w := newWorld(t)
-	s := deleteObjects("", w.cp(), w.find(removalOptions{Controller: "cp2"}))
+	s := deleteObjects("", w.cp(), w.find(removalOptions{Name: "cp2"}))
 	if lines, err := s.Detail(t.Context()); err != nil || !slices.Equal(lines, []string{"delete Node cp2, ControlNode cp2, EtcdMember cp2"}) {
 		t.Errorf("got %q, %v", lines, err)
 	}
@@ -492,7 +492,7 @@ func TestSkipAwaitQuiet(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			l := w.find(removalOptions{Controller: "cp3"}) // HAProxy doesn't respond
+			l := w.find(removalOptions{Name: "cp3"}) // HAProxy doesn't respond
 			reason, err := awaitQuiet("", w.op.LoadBalancer, l).Skip(t.Context())
 			if c.skip != (reason != "") || c.skip != (err == nil) {
 				t.Errorf("got %q, %v", reason, err)
@@ -523,9 +523,9 @@ func TestReset(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			c.removal.Controller = "cp3"
+			c.removal.Name = "cp3"
 			l := w.find(c.removal)
-			s := reset("", w.Settings, l)
+			s := reset("", w.Settings, l.removalOptions, l.hosts())
 			reason, err := s.Skip(t.Context())
 			if err != nil || reason != c.skip {
 				t.Fatalf("got %q, %v", reason, err)
@@ -560,7 +560,7 @@ func TestRemoveBackups(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			l := w.find(removalOptions{Controller: "cp3", KeepData: c.keepData})
+			l := w.find(removalOptions{Name: "cp3", KeepData: c.keepData})
 			l.backups = c.backups
 			s := removeBackups("", l)
 			reason, err := s.Skip(t.Context())
@@ -596,7 +596,7 @@ func TestCheckHost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
-			c.removal.Controller = "cp3"
+			c.removal.Name = "cp3"
 			l := w.find(c.removal)
 			machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op), c.want...)
 		})
@@ -609,7 +609,7 @@ func TestUnconfirmedDataDirectoryIsNotDeleted(t *testing.T) {
 		w.Stop("10.10.2.2")
 		w.File.Cluster.Hosts[2].DataDir = "/home"
 	})
-	l := w.find(removalOptions{Controller: "cp3"})
+	l := w.find(removalOptions{Name: "cp3"})
 	if err := l.checkK0s(w.cp().Seed, true); err == nil || !strings.Contains(err.Error(), "can't confirm that /home is its data directory") {
 		t.Errorf("got %v", err)
 	}
@@ -630,10 +630,10 @@ func TestConsequencesAndSummary(t *testing.T) {
 		removal removalOptions
 		change  func(w *world)
 	}{
-		{"alive", removalOptions{Controller: "cp3"}, func(*world) {}},
-		{"not drained, and kept", removalOptions{Controller: "cp3", SkipDrain: true, KeepData: true}, func(*world) {}},
-		{"dead", removalOptions{Controller: "cp3"}, dead("10.10.2.2")},
-		{"removed already", removalOptions{Controller: "cp3"}, twoMembers},
+		{"alive", removalOptions{Name: "cp3"}, func(*world) {}},
+		{"not drained, and kept", removalOptions{Name: "cp3", DrainFlags: operation.DrainFlags{SkipDrain: true}, KeepData: true}, func(*world) {}},
+		{"dead", removalOptions{Name: "cp3"}, dead("10.10.2.2")},
+		{"removed already", removalOptions{Name: "cp3"}, twoMembers},
 	} {
 		w := newWorld(t, k.change)
 		l := w.find(k.removal)
@@ -649,8 +649,8 @@ func TestRemoveEntry(t *testing.T) {
 		t.Fatal(err)
 	}
 	w := newWorld(t, func(w *world) { w.File.Name = path })
-	l := w.find(removalOptions{Controller: "cp2", EditFile: true})
-	s := removeEntry("", w.op.Options, l)
+	l := w.find(removalOptions{Name: "cp2", EditFile: true})
+	s := removeEntry("", w.op.Options, l.removalOptions, l.entry)
 	if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 		t.Errorf("got %q, %v", reason, err)
 	}
@@ -695,12 +695,12 @@ spec:
 		t.Fatal(err)
 	}
 	w := newWorld(t, func(w *world) { w.File.Name = file })
-	l := w.find(removalOptions{Controller: "cp1", EditFile: true})
-	if _, _, err := l.editedFile(file); err == nil {
+	l := w.find(removalOptions{Name: "cp1", EditFile: true})
+	if _, _, err := l.editedFile(file, l.entry); err == nil {
 		t.Error("want an error, because the list of hosts would be empty")
 	}
 	l.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
-	if _, after, err := l.editedFile(file); err != nil || after == nil {
+	if _, after, err := l.editedFile(file, l.entry); err != nil || after == nil {
 		t.Errorf("got %q, %v", after, err)
 	}
 }
@@ -708,7 +708,7 @@ spec:
 // If a command is killed, the annotation stays. If the removal is undone, the annotation is removed.
 func TestAnnotate(t *testing.T) {
 	w := newWorld(t)
-	l := w.find(removalOptions{Controller: "cp2"})
+	l := w.find(removalOptions{Name: "cp2"})
 	s := l.untilRemoved([]step.Step{annotate("", w.cp(), l)})[0]
 	expect := func(what, want string) {
 		t.Helper()

@@ -28,14 +28,26 @@ func steps(op *operation.Operation, l *removal) []step.Step {
 		removeMember("Stop k0s and remove its etcd member", cp, lb, l),
 		disconnect("Close the remaining connections", lb, l),
 		removeBackups("Remove scheduled backups from the host", l),
-		reset("Reset k0s on the host", s, l),
+		reset("Reset k0s on the host", s, l.removalOptions, l.hosts()),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		removeFromLoadBalancer("Remove it from the load balancer", lb, cp, l),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp, l.member),
-		removeEntry("Remove it from the cluster file", op.Options, l),
+		removeEntry("Remove it from the cluster file", op.Options, l.removalOptions, l.entry),
 		deleteObjects("Delete its Node, ControlNode and EtcdMember", cp, l),
 		operation.Verify("verify-removal", "Verify the removal", s, l.health(op)...),
 	})
+}
+
+// workerSteps returns the steps for a worker. Its Node is deleted last, for the same reasons as a controller's objects.
+func workerSteps(op *operation.Operation, w *worker) []step.Step {
+	cp, s := op.ControlPlane, op.Settings
+	return []step.Step{
+		w.drain("Drain the Node", cp),
+		w.stop("Stop k0s"),
+		reset("Reset k0s on the host", s, w.removalOptions, w.hosts()),
+		removeEntry("Remove it from the cluster file", op.Options, w.removalOptions, w.entry),
+		w.deleteNode("Delete its Node", cp),
+	}
 }
 
 // withJoin combines the steps of a removal with those of ha-join, for --replace-with. A healthy controller leaves after the new one has

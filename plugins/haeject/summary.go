@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -56,21 +57,7 @@ func (l *removal) consequences(cp *controlplane.ControlPlane) []string {
 	if l.member.ID != 0 {
 		lines = append(lines, fmt.Sprintf("  etcd: remove %s", l.member))
 	}
-	switch reason := l.skipDrain(); {
-	case reason == "":
-		lines = append(lines, "  Node "+l.node.Name+": drain and delete")
-	case l.node != nil:
-		lines = append(lines, "  Node "+l.node.Name+": delete without draining ("+reason+")")
-	}
-	switch {
-	case l.host == nil:
-		lines = append(lines, "  host: unreachable, so k0s stays on it")
-	case l.KeepData:
-		lines = append(lines, "  "+l.host.Conn.Name()+": stop and disable k0s, but keep its data")
-	default:
-		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s, /etc/cni, /opt/cni)", l.host.Conn.Name(),
-			l.host.Entry.DataDirOrDefault()))
-	}
+	lines = append(lines, l.effects(l.node, l.skipDrain(), l.hosts())...)
 	if len(l.backups) > 0 && !l.KeepData {
 		lines = append(lines, fmt.Sprintf("  %s: delete its %s in %s", l.host.Conn.Name(), cli.Count(len(l.backups), "backup"), k0s.BackupDir))
 	}
@@ -113,13 +100,8 @@ func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Re
 	if l.saved {
 		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n", l.Snapshot)
 	}
-	switch {
-	case l.gone():
-	case l.host == nil:
-		fmt.Fprintf(out, "Its host is unreachable. If it comes back, run this on it: %s\n", machine.CleanCommand)
-	case l.KeepData:
-		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, run this on it: %s\n",
-			l.host.Conn.Name(), machine.CleanCommand)
+	if !l.gone() {
+		l.printLeftovers(out, l.hosts())
 	}
 	fmt.Fprintf(out, "To check the remaining members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
@@ -134,4 +116,36 @@ func (l *removal) redirectKubeconfig(op *operation.Operation) string {
 		return l.entry != nil && config.SameAddress(l.entry.Conn.Address(), host) ||
 			slices.ContainsFunc(l.addresses, func(address netip.Addr) bool { return config.SameAddress(address.String(), host) })
 	}, lb.APIServer())
+}
+
+// effects describes what happens to the Node and the host. skipDrain is the reason why the Node isn't drained, or empty.
+func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*machine.Machine) []string {
+	var lines []string
+	switch {
+	case skipDrain == "":
+		lines = append(lines, "  Node "+node.Name+": drain and delete")
+	case node != nil:
+		lines = append(lines, "  Node "+node.Name+": delete without draining ("+skipDrain+")")
+	}
+	switch {
+	case len(hosts) == 0:
+		lines = append(lines, "  host: unreachable, so k0s stays on it")
+	case l.KeepData:
+		lines = append(lines, "  "+hosts[0].Conn.Name()+": stop and disable k0s, but keep its data")
+	default:
+		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s, /etc/cni, /opt/cni)", hosts[0].Conn.Name(),
+			hosts[0].Entry.DataDirOrDefault()))
+	}
+	return lines
+}
+
+// printLeftovers says how to clean a host that wasn't reset.
+func (l removalOptions) printLeftovers(out io.Writer, hosts []*machine.Machine) {
+	switch {
+	case len(hosts) == 0:
+		fmt.Fprintf(out, "Its host is unreachable. If it comes back, run this on it: %s\n", machine.CleanCommand)
+	case l.KeepData:
+		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, run this on it: %s\n",
+			hosts[0].Conn.Name(), machine.CleanCommand)
+	}
 }

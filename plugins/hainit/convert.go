@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -78,8 +77,7 @@ func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb
 			return cli.Refuse("refused to restart k0s on %s, because etcd could lose its quorum:\n%w", m.Name(), err)
 		}
 		object, _ := cp.WithAddresses(m.Config, m)
-		target := loadbalancer.Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
-		if err := lb.WithoutTraffic(ctx, target, func(ctx context.Context) error { return cp.Reconfigure(ctx, m, object) }); err != nil {
+		if err := lb.WithoutTraffic(ctx, cp, m, func(ctx context.Context) error { return cp.Reconfigure(ctx, m, object) }); err != nil {
 			return err
 		}
 		cp.Report.Host(m.Name()).Done("externalAddress is " + cp.File.LoadBalancer.Address)

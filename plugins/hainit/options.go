@@ -12,6 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -63,6 +64,7 @@ func (o *Options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	warnOfDrift(ctx, op)
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		if err := op.LoadBalancer.ConfirmAdoption(ctx, confirmer, o.AdoptHAProxy, op.ControlPlane.AllServers); err != nil {
 			return err
@@ -84,7 +86,7 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 	var found []error
 	if cp.Seed != nil {
 		problems = append(problems, cp.CheckK0s()...)
-		problems = append(problems, checkWorkers(cp, op.Workers)...)
+		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
 		problems = append(problems, cp.Check(ctx)...)
@@ -100,6 +102,20 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 		return nil, nil, ctx.Err()
 	}
 	return release, syncer, cli.Preflight(problems)
+}
+
+// warnOfDrift names the command for settings that ha-init doesn't change on running hosts.
+func warnOfDrift(ctx context.Context, op *operation.Operation) {
+	cp := op.ControlPlane
+	d, _ := drift.Compare(ctx, cp, op.Workers, cp.Parallel) // this command doesn't need the result
+	for _, u := range d.Controllers {
+		own, _ := cp.WithAddresses(u.Controller.Config, u.Controller)
+		u.Ignore(own.Changes(u.Controller.Config, nil))
+	}
+	if changes := d.String(); changes != "" {
+		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
+			op.Options.WithClusterFlags("kubectl ha-update"), changes))
+	}
 }
 
 // summary prints the outcome and what to do next.

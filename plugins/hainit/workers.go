@@ -15,21 +15,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// checkWorkers returns the problems with k0s installations that already exist on the workers.
-func checkWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
-	var problems []error
-	for _, m := range workers {
-		if m.Facts.Services[k0s.ControllerService] == "active" {
-			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or correct the host's role")))
-		}
-		if !m.New && (!cp.Existed() || m.CA != "" && m.CA != cp.CA()) {
-			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): run `k0s stop` and `k0s reset` on it",
-				m.APIServer)))
-		}
-	}
-	return problems
-}
-
 // joinWorkers joins all new workers in parallel, and starts stopped ones. Their token contains the load balancer's address.
 func joinWorkers(title string, cp *controlplane.ControlPlane, workers []*machine.Machine) step.Step {
 	joining := func() []*machine.Machine {

@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
@@ -109,7 +110,7 @@ func TestCheckWorkers(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			c.change(w)
 			op := operationtest.New(t, w, nil, nil)
-			machinetest.ExpectProblems(t, checkWorkers(op.ControlPlane, op.Workers), c.want...)
+			machinetest.ExpectProblems(t, operation.CheckWorkers(op.ControlPlane, op.Workers), c.want...)
 		})
 	}
 }

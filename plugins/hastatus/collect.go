@@ -17,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -32,6 +33,7 @@ type state struct {
 	hosts     health.Membership
 	etcd      etcd.State
 	holder    *health.Row // the health of the virtual address; nil if there's none
+	settings  *health.Row // nil without a cluster file
 	address   string      // URL of the API for clients
 	reach     error       // why this machine can't reach it
 
@@ -76,12 +78,38 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	var connecting sync.WaitGroup
 	connecting.Go(func() { cp.Connect(ctx) })
 	connecting.Go(func() { lb.Inspect(ctx, connect.Host) })
+	var workers, unreachable []*machine.Machine
+	connecting.Go(func() {
+		workers, unreachable = machine.InspectWorkers(ctx, connect.Host, o.Cluster.Cluster.Workers(), parallelWorkers)
+	})
 	connecting.Wait()
+	defer machine.Close(workers, unreachable)
 	loadbalancer.Locate(ctx, cp)
 	asking, cancel := context.WithTimeoutCause(ctx, o.Timeout/2, fmt.Errorf("no response within %s", o.Timeout/2))
 	defer cancel()
 	s.ask(asking, cp, lb, o.UserAPI())
+	if o.File != "" {
+		s.compare(ctx, cp, workers, unreachable)
+	}
 	return s, ctx.Err()
+}
+
+// parallelWorkers is how many workers are checked at the same time.
+const parallelWorkers = 30
+
+// compare compares the hosts with the cluster file.
+func (s *state) compare(ctx context.Context, cp *controlplane.ControlPlane, workers, unreachable []*machine.Machine) {
+	d, err := drift.Compare(ctx, cp, workers, parallelWorkers)
+	errs := machine.Problems(err)
+	for _, m := range unreachable {
+		errs = append(errs, m.Problem)
+	}
+	var versions []string
+	for _, u := range d.Hosts() {
+		versions = append(versions, u.Service.Version)
+	}
+	row := health.Settings(d.String(), versions, errs, s.file)
+	s.settings = &row
 }
 
 // ask asks all hosts at the same time, and then the API. If there's no kubeconfig from the user, it uses one from a controller.
@@ -207,7 +235,7 @@ func (s *state) rows(now time.Time) []health.Row {
 	}
 	rows := []health.Row{
 		health.LoadBalancers(s.balancers, s.controllers(upgrading), now, s.file),
-		health.APIServers(s.servers, s.address, s.reach, planned, now),
+		health.APIServers(s.servers, s.address, s.reach, planned, now, s.file),
 		health.Etcd(members),
 		health.Nodes(s.nodes, nodes).Unless(s.apiErr, s.nodesErr),
 		health.Machines(s.machines, s.hosts.Problems()...),
@@ -218,6 +246,9 @@ func (s *state) rows(now time.Time) []health.Row {
 	}
 	if s.holder != nil {
 		rows = slices.Insert(rows, 1, *s.holder)
+	}
+	if s.settings != nil && !planned {
+		rows = append(rows, *s.settings)
 	}
 	if row, scheduled := health.Backups(s.objects, now, s.flags); scheduled {
 		rows = append(rows, row)

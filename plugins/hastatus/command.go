@@ -14,7 +14,8 @@ const commandName = "kubectl ha-status"
 const long = `Show whether the control plane is healthy, and how to fix each problem.
 
 The command checks the load balancers, API servers, etcd, Nodes, hosts and the syncer. With -f, it also works while the
-API is down. Without -f, it finds the hosts through your kubeconfig.
+API is down, and compares the settings of all hosts with the file.
+Without -f, it finds the hosts through your kubeconfig.
 
 The exit code is 0 if everything is healthy, 1 if there are problems, and 4 if something couldn't be checked.`
 

@@ -1,7 +1,10 @@
 package haupdate
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -10,70 +13,115 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// stageK0s copies the new k0s binary to the controllers, and checks the new settings with it. k0s still runs with the old ones.
-func stageK0s(title string, cp *controlplane.ControlPlane, release *machine.Release, controllers []*update) step.Step {
-	upgraded := func() []*update {
-		return slices.DeleteFunc(slices.Clone(controllers), func(u *update) bool { return u.upgrade == "" })
+// check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes nothing.
+func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	lb.TolerateFailed(ctx)
+	if err := cli.Preflight(slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
+		return nil, err
 	}
-	return step.Step{
-		ID:    "stage-k0s",
-		Title: title,
-		Skip:  step.SkipIfNone(upgraded, "the version stays the same"),
-		Run: func(ctx context.Context) error {
-			return machine.Each(ctx, upgraded(), cp.Parallel, func(ctx context.Context, u *update) error {
-				to, err := release.Stage(ctx, cp.Settings, u.Machine)
-				if err != nil {
-					return err
-				}
-				from, err := k0s.ParseVersion(u.Facts.K0sVersion)
-				if err == nil {
-					err = k0s.CheckUpgrade(from, to)
-				}
-				if err != nil {
-					return err
-				}
-				return u.check(ctx)
-			})
-		},
+	problems := append(loadbalancer.CheckPorts(ctx, cp, nil, true), operation.CheckWorkers(cp, op.Workers)...)
+	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
+	problems = append(problems, machine.Problems(err)...)
+	chooseWorkers(op, d)
+	problems = append(problems, machine.Problems(machine.Each(ctx, drift.Changed(d.Hosts()), cp.Parallel, func(ctx context.Context, u *drift.Update) error {
+		err := checkChanges(u)
+		if err == nil && u.Controller != nil && u.Upgrade == "" { // otherwise, stageK0s does it with the new binary
+			err = checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+		}
+		return err
+	}))...)
+	if len(d.Dynamic.Fields) > 0 {
+		u := d.Controllers[0]
+		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields), checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
 	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	return d, cli.Preflight(problems)
 }
 
-// check lets k0s validate the new k0s.yaml. If the version stays the same, the components check their new arguments. A new version only
-// unpacks its components when it starts.
-func (u *update) check(ctx context.Context) error {
-	text, err := u.config.YAML()
-	if err != nil {
-		return err
-	}
-	binary := u.K0s.Binary
-	if u.upgrade != "" {
-		binary = u.NewBinary()
-	}
-	if _, err := u.Conn.Output(ctx, shell.Word(binary)+" config validate --config -", strings.NewReader(string(text))); err != nil {
-		return fmt.Errorf("checking the new k0s.yaml: %w", err)
-	}
-	if u.upgrade != "" {
-		return nil
-	}
-	for _, c := range u.config.ComponentArgs() {
-		if err := u.checkArguments(ctx, c); err != nil {
+// checkChanges returns an error if a change isn't possible on a running host.
+func checkChanges(u *drift.Update) error {
+	if to, err := k0s.ParseVersion(u.Upgrade); err == nil { // the version of a local binary isn't known yet
+		if err := checkUpgrade(u, to); err != nil {
 			return err
+		}
+	}
+	if len(u.Service.Args) == 0 {
+		return checkFields(u.Fields)
+	}
+	const fix = "correct the cluster file, or remove the host with `kubectl ha-eject` and add it again"
+	running, wanted := k0s.Status{Args: u.Service.Args}, k0s.Status{Args: u.Install.Args()}
+	name := cmp.Or((&config.Host{InstallFlags: running.Args}).NodeName(), u.Name())
+	switch {
+	case running.KubeletRootDir() != wanted.KubeletRootDir():
+		return errors.New("kubeletRootDir can't change on a running host: " + fix)
+	case u.Entry.RunsKubelet() && name != u.NodeName():
+		return fmt.Errorf("its Node can't be renamed from %s to %s: %s", name, u.NodeName(), fix)
+	case running.EnablesWorker() && !wanted.EnablesWorker():
+		return errors.New("it runs pods, so its role can't change to controller: " + fix)
+	case running.Disables(controlplane.Konnectivity) != wanted.Disables(controlplane.Konnectivity):
+		return errors.New("this command can't turn konnectivity on or off: correct --disable-components in the cluster file")
+	}
+	return checkFields(u.Fields)
+}
+
+// checkFields returns an error if a field changes that k0s only reads when it creates a cluster.
+func checkFields(changes []config.Change) error {
+	fixed := []string{
+		"spec.network.podCIDR", "spec.network.serviceCIDR", "spec.network.provider", "spec.network.primaryAddressFamily", "spec.storage.type",
+		"spec.network.dualStack.enabled", "spec.network.dualStack.IPv6podCIDR", "spec.network.dualStack.IPv6serviceCIDR",
+		"spec.network.controlPlaneLoadBalancing.enabled",
+	}
+	for _, c := range changes {
+		if slices.Contains(fixed, c.Path) {
+			return fmt.Errorf("%s can't change from %s to %s in a running cluster: correct the cluster file", c.Path,
+				cmp.Or(c.Before, "its default"), cmp.Or(c.After, "its default"))
 		}
 	}
 	return nil
 }
 
-// checkArguments starts a component with its new arguments and --version. It then only checks them and prints its version.
-func (u *update) checkArguments(ctx context.Context, c config.ComponentArgs) error {
-	words := append([]string{path.Join(u.Entry.DataDirOrDefault(), "bin", c.Component)}, c.Args...)
-	_, err := u.Conn.Output(ctx, shell.Join(append(words, "--version")), nil)
-	if err == nil {
-		return nil
+func checkUpgrade(u *drift.Update, to k0s.Version) error {
+	from, err := k0s.ParseVersion(u.Service.Version)
+	if err != nil || u.Service.Interrupted && to.Before(from) { // the user can take back an upgrade that hasn't finished on this host
+		return err
 	}
-	return fmt.Errorf("%s: %s refuses the new arguments: %w", c.Path, c.Component, err)
+	return k0s.CheckUpgrade(from, to)
+}
+
+// checkConfig lets a k0s binary validate the new k0s.yaml, and starts the components with their new arguments and --version. They then only
+// check the arguments.
+func checkConfig(ctx context.Context, u *drift.Update, binary string, components []config.ComponentArgs) error {
+	text, err := u.Config.YAML()
+	if err != nil {
+		return err
+	}
+	if _, err := u.Conn.Output(ctx, shell.Word(binary)+" config validate --config -", bytes.NewReader(text)); err != nil {
+		return fmt.Errorf("k0s refuses spec.k0s.config: %w", reason(err))
+	}
+	for _, c := range components {
+		program := shell.Quote(path.Join(u.Entry.DataDirOrDefault(), "bin", c.Component)) // k0s doesn't unpack disabled components
+		if err := u.Conn.Script(ctx, "[ ! -x "+program+" ] || "+program+" "+shell.Join(c.Args)+" --version"); err != nil {
+			return fmt.Errorf("%s refuses %s: %w", c.Component, c.Path, reason(err))
+		}
+	}
+	return nil
+}
+
+// reason shortens the error of a program to its own message.
+func reason(err error) error {
+	if _, text, found := strings.Cut(err.Error(), "Error: "); found {
+		return errors.New(text)
+	}
+	return err
 }

@@ -1,5 +1,5 @@
-// Package haupdate implements `kubectl ha-update`. It applies the k0s settings in the cluster file to running controllers, one after the
-// other. The steps are in steps.go.
+// Package haupdate implements `kubectl ha-update`. It applies the k0s settings in the cluster file to running hosts.
+// The steps are in steps.go.
 package haupdate
 
 import (
@@ -12,13 +12,14 @@ import (
 
 const commandName = "kubectl ha-update"
 
-const long = `Change k0s's version and settings on running controllers.
+const long = `Change k0s's version and settings on running hosts.
 
-Edit the cluster file, then run this command. It compares every controller with the file: the k0s version and
+Edit the cluster file, then run this command. It compares every host with the file: the k0s version and
 configuration, flags, environment variables and files. It first checks the new settings. Then it restarts k0s on one
-controller after the other, while clients use the others.
+controller after the other, while clients use the others. The workers follow in batches of up to 10%. For a new version,
+the command drains their Nodes. It continues without workers that are down or can't be drained.
 
-If k0s doesn't work with the new settings, the controller gets its former settings back, and the command stops. If you
+If k0s doesn't work with the new settings, the host gets its former settings back, and the command stops. If you
 interrupt the command, run it again.`
 
 const example = `  # Apply the settings in cluster.yaml
@@ -36,7 +37,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	command := &cobra.Command{
 		Use:           "kubectl-ha_update -f FILE",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Change k0s's version and settings on running controllers",
+		Short:         "Change k0s's version and settings on running hosts",
 		Long:          long,
 		Example:       example,
 		SilenceErrors: true,

@@ -2,31 +2,57 @@ package haupdate
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// updateControllers updates one controller after the other. It stops at the first one that doesn't work with its new settings.
-func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, updates []*update) step.Step {
+// updateClusterConfig changes k0s's dynamic configuration. k0s applies it without a restart.
+func updateClusterConfig(title string, cp *controlplane.ControlPlane, d drift.Dynamic) step.Step {
 	return step.Step{
-		ID:     "update-controllers",
-		Title:  title,
-		Skip:   step.SkipIfNone(func() []*update { return updates }, "nothing has changed"),
-		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, updates) },
+		ID:    "update-clusterconfig",
+		Title: title,
+		Skip:  step.SkipIfNone(func() []drift.Change { return d.Changes }, "no dynamic configuration changes"),
+		Detail: func(context.Context) ([]string, error) {
+			return []string{drift.Table("kube-system/k0s:", d.Changes)}, nil
+		},
 		Run: func(ctx context.Context) error {
-			ordered, err := inOrder(ctx, cp, updates)
+			k, err := cp.API(ctx)
 			if err != nil {
 				return err
 			}
+			applied, err := cp.DesiredConfig(cp.Seed).YAML()
+			if err != nil {
+				return err
+			}
+			return k.UpdateClusterConfig(ctx, d.Object, string(applied))
+		},
+	}
+}
+
+// updateControllers updates one controller after the other. It stops at the first one that doesn't work with its new settings.
+func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, updates []*drift.Update) step.Step {
+	return step.Step{
+		ID:     "update-controllers",
+		Title:  title,
+		Skip:   step.SkipIfNone(func() []*drift.Update { return updates }, "nothing has changed"),
+		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, updates) },
+		Run: func(ctx context.Context) error {
+			leader, err := cp.Leader(ctx)
+			if err != nil {
+				return err
+			}
+			nodes, err := cp.Nodes(ctx)
+			if err != nil {
+				return err
+			}
+			ordered := inOrder(updates, leader)
 			for i, u := range ordered {
-				if err := updateController(ctx, cp, lb, u); err != nil {
+				if err := updateController(ctx, cp, lb, newAttempt(cp, u, nodes)); err != nil {
 					return withRest(err, ordered[i+1:])
 				}
 			}
@@ -35,139 +61,74 @@ func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbala
 	}
 }
 
-// withRest adds to an error which hosts weren't changed.
-func withRest(err error, rest []*update) error {
-	if len(rest) == 0 {
-		return err
-	}
-	var names []string
-	for _, u := range rest {
-		names = append(names, u.Name())
-	}
-	return fmt.Errorf("%w\nNot changed: %s", err, join(names))
-}
-
-// inOrder returns first the controllers with an interrupted update, because they may not work. The one with etcd's leader comes last, so
-// that the leadership only moves once.
-func inOrder(ctx context.Context, cp *controlplane.ControlPlane, updates []*update) ([]*update, error) {
-	leader, err := cp.Leader(ctx)
-	order := func(u *update) int {
+// inOrder returns first the controllers that may not work, because no other one can restart until they do. The one with etcd's leader comes
+// last, so that the leadership only moves once.
+func inOrder(updates []*drift.Update, leader *controlplane.Controller) []*drift.Update {
+	order := func(u *drift.Update) int {
 		switch {
-		case u.interrupted:
+		case u.Service.Interrupted:
 			return 0
-		case u.controller == leader:
+		case !u.Controller.Running():
+			return 1
+		case u.Controller != leader:
 			return 2
 		}
-		return 1
+		return 3
 	}
-	return slices.SortedStableFunc(slices.Values(updates), func(a, b *update) int { return order(a) - order(b) }), err
+	return slices.SortedStableFunc(slices.Values(updates), func(a, b *drift.Update) int { return order(a) - order(b) })
 }
 
-// updateController applies the new settings while other controllers serve the clients. If k0s doesn't work with them, it restores the former
-// ones.
-func updateController(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, u *update) error {
-	m := u.controller
-	if err := cp.AwaitOthers(ctx, m); err != nil {
-		return cli.Refuse("refused to restart k0s on %s, because etcd could lose its quorum:\n%w", m.Name(), err)
+// updateController applies the new settings while other controllers serve the clients.
+func updateController(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, a *attempt) error {
+	if err := cp.AwaitOthers(ctx, a.Controller); err != nil {
+		return err
 	}
-	target := loadbalancer.Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
-	return lb.WithoutTraffic(ctx, target, func(ctx context.Context) error {
-		if err := cp.HandOver(ctx, m); err != nil {
-			return err
-		}
-		return u.apply(ctx, cp, func(ctx context.Context) error { return cp.Restart(ctx, m) })
+	return a.run(ctx, func(ctx context.Context) error {
+		return lb.WithoutTraffic(ctx, cp, a.Controller, func(ctx context.Context) error {
+			if err := cp.HandOver(ctx, a.Controller); err != nil {
+				return err
+			}
+			return a.apply(ctx)
+		})
 	})
 }
 
-// apply writes the new settings and restarts k0s. If that fails, it restores the former settings. It leaves them on the host if it's
-// interrupted, so that the next run can still restore them.
-func (u *update) apply(ctx context.Context, cp *controlplane.ControlPlane, restart func(context.Context) error) error {
-	line := cp.Report.Host(u.Name())
-	line.Update("saving its current settings")
-	if err := u.K0s.KeepFormer(ctx, u.ServiceName(), u.paths...); err != nil {
-		return u.At(err)
-	}
-	line.Update("changing its settings")
-	err := u.write(ctx, cp)
-	if err == nil {
-		line.Update("restarting k0s")
-		err = restart(ctx)
-	}
-	if err == nil {
-		line.Done("updated")
-		return u.At(u.K0s.DropFormer(ctx))
-	}
-	if ctx.Err() != nil {
+// restartController checks the others at the last moment, because one can fail at any time.
+func restartController(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
+	if err := cp.AwaitOthers(ctx, m); err != nil {
 		return err
 	}
-	if last := u.K0s.LastError(ctx); last != "" {
-		err = fmt.Errorf("%w: %s", err, last)
+	if err := cp.Restart(ctx, m); err != nil {
+		return err
 	}
-	line.Update("restoring its former settings")
-	restored := u.K0s.RestoreFormer(ctx, u.ServiceName())
-	if restored == nil {
-		restored = restart(ctx)
-	}
-	if restored != nil {
-		return errors.Join(err, fmt.Errorf("%s doesn't work with its former settings either: %w: rerun the command once the cause is fixed",
-			u.Name(), restored))
-	}
-	line.Done("uses its former settings again")
-	return errors.Join(err, u.At(u.K0s.DropFormer(ctx)), fmt.Errorf("%s uses its former settings again", u.Name()))
+	return cp.AwaitComponents(ctx, m)
 }
 
-// write writes the new settings. k0s uses them after its next start.
-func (u *update) write(ctx context.Context, cp *controlplane.ControlPlane) error {
-	for _, f := range u.files {
-		if err := u.PutFile(ctx, cp.Settings, f); err != nil {
-			return u.At(err)
-		}
-	}
-	if u.upgrade != "" {
-		if err := u.UseNewBinary(ctx); err != nil {
-			return u.At(err)
-		}
-	}
-	return u.At(cp.Reinstall(ctx, u.controller, u.config))
-}
-
-// detail shows the changes, and the diff of each k0s.yaml.
-func detail(ctx context.Context, updates []*update) ([]string, error) {
-	var lines []string
-	for _, u := range updates {
-		for _, c := range u.changes {
-			lines = append(lines, u.Name()+": "+c.where+": "+c.text)
-		}
-		diff, err := u.controller.DetailConfig(ctx, u.config, "restart k0s")
-		if err != nil {
-			return nil, err
-		}
-		lines = append(lines, diff...)
-	}
-	return lines, nil
-}
-
-// restoreInterrupted makes the API work again if it's down because an update was interrupted. That only happens if no other controller runs,
-// such as with a single one. Otherwise, updateController continues the update.
-func restoreInterrupted(ctx context.Context, cp *controlplane.ControlPlane) error {
-	if !cp.Existed() || cp.Seed.Running() {
+// reviveAPI makes the API work again if it's down because an update was interrupted. That happens if the control plane can't tolerate a
+// failure. The steps then repeat the update.
+func reviveAPI(ctx context.Context, cp *controlplane.ControlPlane) error {
+	if i := slices.IndexFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Running() && m.Ready(ctx) == nil }); i >= 0 {
+		cp.SetSeed(cp.Controllers[i])
 		return nil
 	}
-	for _, m := range cp.Controllers {
-		interrupted, err := m.K0s.HasFormer(ctx)
-		if err != nil || !interrupted || cp.AwaitRestart(ctx, m) == nil {
-			return m.At(err)
+	unlock, err := cp.Lock(ctx) // the update may still be running
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return machine.Each(ctx, cp.Controllers, 1, func(ctx context.Context, m *controlplane.Controller) error {
+		service, err := m.K0s.Service(ctx, m.ServiceName())
+		if err != nil || !service.Interrupted {
+			return err
 		}
-		cp.Report.Info("an update of " + m.Name() + " was interrupted, and k0s doesn't start: restoring its former settings")
+		cp.Report.Info("the API is down after an interrupted update: restoring the former settings of " + m.Name())
 		if err := m.K0s.RestoreFormer(ctx, m.ServiceName()); err != nil {
-			return m.At(err)
+			return err
 		}
 		if err := cp.Restart(ctx, m); err != nil {
 			return err
 		}
-		if err := m.K0s.DropFormer(ctx); err != nil {
-			return m.At(err)
-		}
-	}
-	return nil
+		m.Facts.K0sVersion = m.Status().Version
+		return m.ReadConfig(ctx)
+	})
 }

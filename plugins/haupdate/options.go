@@ -2,33 +2,42 @@ package haupdate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"net/http"
+	"slices"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // Options are the command's flags.
 type Options struct {
 	operation.Options
+	operation.DrainFlags
 	Restart bool // also restart controllers whose settings haven't changed
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams)}
+	return &Options{Options: operation.NewOptions(streams), DrainFlags: operation.NewDrainFlags()}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
+	o.AddTo(flags)
 	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, which renews their certificates")
 }
+
+// Validate checks the flags.
+func (o *Options) Validate() error { return errors.Join(o.Options.Validate(), o.DrainFlags.Validate()) }
 
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
@@ -37,61 +46,59 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	release, controllers, err := o.compare(ctx, op)
+	if o.DryRun == "none" {
+		if err := reviveAPI(ctx, op.ControlPlane); err != nil {
+			return err
+		}
+	}
+	d, err := check(ctx, op)
 	if err != nil {
 		return err
 	}
-	if len(controllers) == 0 {
-		fmt.Fprintln(o.Out, "Nothing to change: all controllers have the settings in the cluster file.")
+	for _, u := range d.Controllers {
+		if o.Restart && len(u.Changes) == 0 {
+			u.Changes = []drift.Change{{Where: "k0s", Text: "restart"}}
+		}
+	}
+	if d.String() == "" {
+		fmt.Fprintf(o.Out, "Nothing to change on %s.\n", cli.Count(len(d.Hosts()), "host"))
 		return nil
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
-			return confirmer.Confirm(ctx, describe(controllers)+o.consequence(op)+" Continue?", "rerun with --yes")
+			fmt.Fprintf(confirmer.Out, "%s\n%s", report.Printable(d.String()), consequences(d, op.LoadBalancer.Config, o.DrainFlags))
+			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
 		})
 	}
-	return op.Run(ctx, steps(op, release, controllers), confirm, func(out io.Writer, result step.Result) {
+	return op.Run(ctx, steps(op, d, o.DrainFlags), confirm, func(out io.Writer, result step.Result) {
 		fmt.Fprintf(out, "%s.\n", result)
+		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool { return u.Entry.RunsKubelet() }) {
+			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s --restart\n", o.WithClusterFlags(commandName))
+		}
 	})
 }
 
-// consequence describes what clients notice.
-func (o *Options) consequence(op *operation.Operation) string {
+// consequences describes what restarts, and what clients notice.
+func consequences(d *drift.Drift, lb *config.LoadBalancer, drain operation.DrainFlags) string {
 	const each = "This restarts k0s on one controller after the other"
+	var text string
 	switch {
-	case op.ControlPlane.Voters() == 1:
-		return "This restarts k0s. The API won't respond for a few seconds."
-	case op.LoadBalancer.Config.None:
-		return each + ". kubectl can't connect while its controller restarts."
+	case len(drift.Changed(d.Controllers)) == 0:
+	case etcd.Tolerates(len(d.Controllers)) == 0:
+		text = "This restarts k0s. With " + cli.Count(len(d.Controllers), "controller") + ", the API is down for a few seconds at each restart.\n"
+	case lb.None:
+		text = each + ". kubectl can't connect while its controller restarts.\n"
+	case len(lb.Hosts) == 0 && lb.Command == "":
+		text = each + ". A few requests can fail, because the command can't drain them.\n"
+	default:
+		text = each + ", while clients use the others.\n"
 	}
-	return each + ", while clients use the others."
-}
-
-// compare checks the control plane, and returns the controllers that need an update. It changes nothing, except after an interrupted update
-// that has stopped the API.
-func (o *Options) compare(ctx context.Context, op *operation.Operation) (*machine.Release, []*update, error) {
-	cp, lb := op.ControlPlane, op.LoadBalancer
-	if o.DryRun == "none" && len(op.Problems()) == 0 {
-		if err := restoreInterrupted(ctx, cp); err != nil {
-			return nil, nil, err
-		}
+	if len(drift.Changed(d.Workers)) == 0 {
+		return text
 	}
-	problems := append(op.Problems(), cp.CheckUpdate(ctx)...)
-	problems = append(problems, lb.CheckConfigured()...)
-	release, found := machine.ChooseUpgrade(http.DefaultClient, cp.Machines(), cp.File.Cluster.K0s.Version)
-	problems = append(problems, found...)
-	if err := cli.Preflight(problems); err != nil {
-		return nil, nil, err
+	pods := "Their pods keep running."
+	if !drain.SkipDrain && len(upgraded(d.Workers)) > 0 {
+		pods = "For a new version, it drains their Nodes first."
 	}
-	updates, err := compareControllers(ctx, cp, release, o.Restart)
-	problems = machine.Problems(err)
-	for _, u := range updates {
-		if u.upgrade != "" {
-			continue // stageK0s checks the settings with the new binary
-		}
-		if err := u.At(u.check(ctx)); err != nil {
-			problems = append(problems, err)
-		}
-	}
-	return release, updates, cli.Preflight(problems)
+	return text + fmt.Sprintf("The command restarts k0s on %s at a time. %s\n", cli.Count(batchSize(len(d.Workers)), "worker"), pods)
 }

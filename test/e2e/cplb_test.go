@@ -114,6 +114,8 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 		t.Error("a second run must change nothing")
 	}
 
+	s.loadOnVirtualAddress("an update", func() { s.updateEnvironment(guide...) })
+
 	all := append(slices.Clone(guide), "cp4")
 	s.loadOnVirtualAddress("cp4 joins", func() { s.haJoin(0, s.target("cp4")) })
 	s.checkControlPlane(4)

@@ -48,13 +48,13 @@ func (s *site) ejectUnderLoad(args ...string) {
 }
 
 // underLoad sends requests through the load balancer while act runs. No request may fail.
-func (s *site) underLoad(act func()) {
+func (s *site) underLoad(act func()) apiload.Report {
 	s.t.Helper()
-	s.underLoadAt(s.lbAddress(), act)
+	return s.underLoadAt(s.lbAddress(), act)
 }
 
 // underLoadAt is like underLoad, for a load balancer that doesn't have to be the one in the kubeconfig.
-func (s *site) underLoadAt(balancer string, act func()) {
+func (s *site) underLoadAt(balancer string, act func()) apiload.Report {
 	s.t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
 	if err != nil {
@@ -71,6 +71,7 @@ func (s *site) underLoadAt(balancer string, act func()) {
 	if len(report.Failures) > 0 {
 		s.t.Errorf("%d requests failed", len(report.Failures))
 	}
+	return report
 }
 
 // checkEjected checks that etcd, the API, HAProxy and the cluster file no longer contain the controller. The controllers in left

@@ -106,6 +106,7 @@ func TestExternalLoadBalancer(t *testing.T) {
 
 	s.underLoad(func() {
 		s.haJoin(0, s.target(guide[2]))
+		t.Run("update", func(t *testing.T) { s.in(t).updateEnvironment(guide...) })
 		s.eject(0, guide[1], "--yes")
 	})
 	left := []string{guide[0], guide[2]}
@@ -214,7 +215,7 @@ func TestWithoutLoadBalancer(t *testing.T) {
 	}
 	s.haJoin(0, s.target(second))
 	s.checkControlPlane(2)
-	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
+	s.updateEnvironment(first, second)
 
 	s.keepPodNetwork(first)
 	r := s.eject(0, first, "--yes", "--skip-snapshot", "--allow-single", "--kubeconfig", s.path("kubeconfig"))
@@ -269,6 +270,7 @@ vrrp_instance api {
 	}
 	s.haJoin(0, s.target(hosts[1]))
 	s.checkControlPlane(2)
+	s.updateEnvironment(hosts...)
 	holder := s.holder(hosts...)
 	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.virtualAddress()+" on "+holder) {
 		t.Error("ha-status must show who has the address")

@@ -54,7 +54,6 @@ func TestBareHostsBecomeAHighlyAvailableControlPlane(t *testing.T) {
 	}
 
 	s.checkSecret(guide[2])
-	t.Run("secret in the systemd unit", func(t *testing.T) { s.in(t).environmentInTheUnit(guide[2]) })
 	t.Run("second run", func(t *testing.T) {
 		s := s.in(t)
 		before := s.fingerprint()
@@ -104,26 +103,6 @@ journalctl -q --no-pager | grep "h[u]nter2"
 find /etc /run /var/log -xdev -type f -perm -o=r -exec grep -l "h[u]nter2" {} + 2>/dev/null
 true`); seen != "" {
 		s.t.Errorf("all users can see the secret:\n%s", seen)
-	}
-}
-
-// environmentInTheUnit puts the secret into the systemd unit, like `k0s install --env`. ha-init has to move it to a file that
-// only root can read, without restarting k0s.
-func (s *site) environmentInTheUnit(name string) {
-	const mainPID = "systemctl show -p MainPID k0scontroller"
-	s.sh(name, `sed -i '/^ExecStart=/a Environment="OLD=hunter2"' /etc/systemd/system/k0scontroller.service
-systemctl daemon-reload
-systemctl show k0scontroller | grep -q hunter2`)
-	before := s.sh(name, mainPID)
-	s.mustInit()
-	if shown := s.sh(name, "systemctl show k0scontroller | grep hunter2; true"); shown != "" {
-		s.t.Errorf("all users can see the secret: %s", shown)
-	}
-	if after := s.sh(name, mainPID); after != before {
-		s.t.Errorf("k0s was restarted: before %s, after %s", before, after)
-	}
-	if kept := s.sh(name, "grep -c hunter2 /etc/k0s/kubectl-ha.env"); kept != "2" {
-		s.t.Errorf("kubectl-ha.env has %s variables, want 2", kept)
 	}
 }
 

@@ -3,11 +3,14 @@
 package e2e
 
 import (
+	"context"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/test/lab/k0sbin"
 )
 
 const haUpdate = "../../bin/kubectl-ha_update"
@@ -58,6 +61,8 @@ func TestUpdate(t *testing.T) {
 	}
 
 	s.writeAPIArguments("event-ttl: 2h")
+	s.says(s.status(1, "-f", "cluster.yaml"), "event-ttl", "kubectl ha-update -f cluster.yaml")
+	s.says(s.mustInit(), "event-ttl", "kubectl ha-update")
 	s.underLoad(func() { s.update(0) })
 	changed := s.apiServers()
 	for _, process := range changed {
@@ -84,51 +89,75 @@ func TestUpdate(t *testing.T) {
 	if restarted != 1 {
 		t.Errorf("a wrong setting restarted %d controllers, want 1", restarted)
 	}
-	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
-}
-
-func TestUpdateKilledAtAnyStepAndRunAgainCompletes(t *testing.T) {
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
 	s.writeAPIArguments("event-ttl: 2h")
-	if r := s.killedEverywhere(haUpdate, []string{"stage-k0s", "update-configmap"}, "--yes"); r.code != 0 {
-		t.Errorf("exit code %d", r.code)
-	}
-	for _, process := range s.apiServers() {
-		if !strings.Contains(process, "--event-ttl=2h") {
-			t.Errorf("an API server doesn't have the new flag: %s", process)
-		}
-	}
-	for _, name := range guide {
+	s.checkUpdated(guide...)
+}
+
+// checkUpdated checks that the cluster is healthy and has the settings in the file, and that the update has left nothing on the hosts.
+func (s *site) checkUpdated(names ...string) {
+	s.t.Helper()
+	s.status(0, "-f", "cluster.yaml", "--wait=2m", "--interval=2s")
+	for _, name := range names {
 		if left := s.sh(name, "ls -d /etc/k0s/kubectl-ha.former* /usr/local/bin/k0s.* 2>/dev/null; true"); left != "" {
-			t.Errorf("leftovers on %s: %s", name, left)
+			s.t.Errorf("leftovers on %s: %s", name, left)
 		}
 	}
 }
 
-// TestUpdateVersion upgrades the controllers to the newer k0s in K0S_UPGRADE.
-func TestUpdateVersion(t *testing.T) {
-	newer := os.Getenv("K0S_UPGRADE")
-	if newer == "" {
-		t.Skip("K0S_UPGRADE isn't set")
+// updateEnvironment sets a variable on the controllers, and checks that k0s has it afterwards.
+func (s *site) updateEnvironment(names ...string) {
+	s.t.Helper()
+	s.editFile("      installFlags:", "      environment: {UPDATED: 'yes'}\n      installFlags:")
+	s.update(0)
+	for _, name := range names {
+		s.sh(name, "grep -qz UPDATED=yes /proc/$(systemctl show -p MainPID --value k0scontroller)/environ")
 	}
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
+	s.checkUpdated(names...)
+}
+
+// otherK0s returns the path of another k0s binary: the one in K0S_UPGRADE, or else a copy that differs in an unused byte of its header.
+func (s *site) otherK0s(current string) string {
+	if newer := os.Getenv("K0S_UPGRADE"); newer != "" && current == k0sExecutable {
+		return newer
+	}
+	content, err := os.ReadFile(current)
+	s.must(err)
+	content[15]++
+	s.must(os.WriteFile(s.path("other-k0s"), content, 0o700))
+	return s.path("other-k0s")
+}
+
+// TestDynamicConfiguration changes and removes a cluster-wide setting, which needs no restart.
+func TestDynamicConfiguration(t *testing.T) {
+	if k0sKind == k0sbin.StandIn {
+		t.Skip("the stand-in for k0s has no dynamic configuration")
+	}
+	s := newSite(t, guide[0], loadBalancer)
+	s.write(clusterFile{members: controller(guide[0])})
+	s.editFile("  k0s:\n", "  k0s:\n    dynamicConfig: true\n")
 	s.mustInit()
-	text, err := os.ReadFile(s.path("cluster.yaml"))
-	if err != nil {
-		t.Fatal(err)
+	s.checkUpdated()
+	before := s.sh(guide[0], "pgrep -x kube-apiserver")
+	const setting = "scheduler: {extraArgs: {kube-api-burst: '77'}}\n        telemetry:"
+	for _, c := range []struct{ before, after, grep string }{{"telemetry:", setting, "grep"}, {setting, "telemetry:", "grep -v"}} {
+		s.editFile(c.before, c.after)
+		s.update(0)
+		s.awaitCommand(guide[0], "pgrep -ax kube-scheduler | "+c.grep+" burst=77")
+		s.checkUpdated(guide[0])
 	}
-	if err := os.WriteFile(s.path("cluster.yaml"), []byte(strings.ReplaceAll(string(text), k0sExecutable, newer)), 0o600); err != nil {
-		t.Fatal(err)
+	if s.sh(guide[0], "pgrep -x kube-apiserver") != before {
+		t.Error("k0s was restarted")
 	}
-	s.underLoad(func() { s.update(0) })
-	want := s.sh(guide[0], "k0s version")
-	for _, name := range guide {
-		if got := s.sh(name, "k0s status -o json | grep '\"Version\"'"); !strings.Contains(got, want) {
-			t.Errorf("%s runs %s, want %s", name, got, want)
-		}
-	}
-	s.update(0) // changes nothing
+	s.editFile("api: {", "api: {extraArgs: {event-ttl: 2h}, ")
+	s.update(0)
+	s.sh(guide[0], "pgrep -ax kube-apiserver | grep event-ttl=2h")
+}
+
+// awaitCommand waits until a command succeeds on a host.
+func (s *site) awaitCommand(name, command string) {
+	s.t.Helper()
+	s.eventually(command+" succeeds", func(ctx context.Context) error {
+		_, err := s.host(name).Exec(ctx, command, nil)
+		return err
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -126,29 +125,12 @@ func (cp *ControlPlane) checkRunningConfig() []error {
 				port.field, port.running, port.file, port.running, port.field)
 		}
 	}
-	if len(problems) == 0 {
-		cp.warnOfDifferences()
-	}
 	return problems
-}
-
-// warnOfDifferences warns about settings in the cluster file that the running k0s.yaml doesn't have. In an existing k0s.yaml,
-// only addresses and SANs change (see WithAddresses).
-func (cp *ControlPlane) warnOfDifferences() {
-	running, _ := cp.WithAddresses(cp.Seed.Config, cp.Seed)
-	desired, _ := cp.WithAddresses(cp.File.Cluster.K0s.Config, cp.Seed)
-	if cp.File.LoadBalancer.CPLB {
-		running = running.ForPeers(cp.Seed.Address.String(), cp.othersThan(cp.Seed)) // a later step updates them
-	}
-	if paths := desired.Differences(running); len(paths) > 0 {
-		cp.Report.Warn(fmt.Sprintf("%s: %s differs from the cluster file in %s, and stays unchanged: to apply the cluster file's settings, "+
-			"run `kubectl ha-update -f FILE`", cp.Seed.Conn.Name(), k0s.ConfigPath, strings.Join(paths, ", ")))
-	}
 }
 
 // install writes the host's k0s.yaml and installs the k0s service. It can also finish an interrupted installation.
 func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile string) error {
-	if err := m.writeConfig(ctx, cp.newConfig(m)); err != nil {
+	if err := m.WriteConfig(ctx, cp.newConfig(m)); err != nil {
 		return err
 	}
 	return m.InstallService(ctx, tokenFile, cp.InstallFlags(m)...)
@@ -165,6 +147,12 @@ func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller, obje
 
 // DetailConfig describes what happens on the host, and shows how its k0s.yaml changes.
 func (m *Controller) DetailConfig(ctx context.Context, object config.Object, what string) ([]string, error) {
+	diff, err := m.DiffConfig(ctx, object)
+	return append([]string{m.Name() + ": " + what}, diff...), err
+}
+
+// DiffConfig shows how the host's k0s.yaml changes.
+func (m *Controller) DiffConfig(ctx context.Context, object config.Object) ([]string, error) {
 	before, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, m.At(err)
@@ -173,14 +161,14 @@ func (m *Controller) DetailConfig(ctx context.Context, object config.Object, wha
 	if err != nil {
 		return nil, err
 	}
-	return append([]string{m.Name() + ": " + what}, cli.Diff(k0s.ConfigPath, before, after)...), nil
+	return cli.Diff(k0s.ConfigPath, before, after), nil
 }
 
 // backupSuffix is the suffix of the backup of k0s.yaml from before kubectl-ha changed it for the first time.
 const backupSuffix = ".kubectl-ha-backup"
 
-// writeConfig writes k0s.yaml, and keeps a backup of the user's original.
-func (m *Controller) writeConfig(ctx context.Context, object config.Object) error {
+// WriteConfig writes k0s.yaml, and keeps a backup of the user's original.
+func (m *Controller) WriteConfig(ctx context.Context, object config.Object) error {
 	text, err := object.YAML()
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", k0s.ConfigPath, err)
@@ -212,20 +200,10 @@ func (m *Controller) writeConfig(ctx context.Context, object config.Object) erro
 func (cp *ControlPlane) Reconfigure(ctx context.Context, m *Controller, object config.Object) error {
 	line := cp.Report.Host(m.Name())
 	line.Update("changing k0s.yaml")
-	if err := m.writeConfig(ctx, object); err != nil {
+	if err := m.WriteConfig(ctx, object); err != nil {
 		return m.At(err)
 	}
 	line.Update("restarting k0s")
-	if err := m.releaseAddress(ctx); err != nil {
-		return m.At(err)
-	}
-	if err := m.Conn.Service(k0s.ControllerService).Restart(ctx); err != nil {
-		return m.At(err)
-	}
-	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready again", m.up); err != nil {
-		return err
-	}
-	_ = m.closeEtcd() // the restart broke the connection, and this client would take a while to reconnect
 	m.Config = object
-	return nil
+	return cp.Restart(ctx, m)
 }

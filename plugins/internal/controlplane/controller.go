@@ -49,11 +49,16 @@ func (m *Controller) inspectK0s(ctx context.Context) error {
 	if m.Facts.K0sVersion != "" && m.Active() {
 		m.askStatus(ctx)
 	}
-	return askAll(ctx, m.readConfig, m.readCA, m.readAddress, m.findEtcdData)
+	return askAll(ctx, m.ReadConfig, m.readCA, m.readAddress, m.findEtcdData)
 }
 
-// identify finds out which cluster the host belongs to, and its address there.
-func (m *Controller) identify(ctx context.Context) error { return askAll(ctx, m.readCA, m.readAddress) }
+// identify finds out which cluster the host belongs to, its address there, and its configuration.
+func (m *Controller) identify(ctx context.Context) error {
+	return askAll(ctx, m.readCA, m.readAddress, func(ctx context.Context) error {
+		_ = m.ReadConfig(ctx) // k0s keeps running if the file is invalid, which then counts as a missing one
+		return nil
+	})
+}
 
 func askAll(ctx context.Context, questions ...func(context.Context) error) error {
 	return host.Each(ctx, questions, len(questions), func(ctx context.Context, ask func(context.Context) error) error {
@@ -61,7 +66,8 @@ func askAll(ctx context.Context, questions ...func(context.Context) error) error
 	})
 }
 
-func (m *Controller) readConfig(ctx context.Context) error {
+// ReadConfig reads the host's k0s.yaml into m.Config, if the file exists.
+func (m *Controller) ReadConfig(ctx context.Context) error {
 	data, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

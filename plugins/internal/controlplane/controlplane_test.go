@@ -333,33 +333,6 @@ func TestCheckK0s(t *testing.T) {
 	}
 }
 
-func TestWarningAboutDifferentConfiguration(t *testing.T) {
-	file := strings.Replace(machinetest.ClusterFile, "  k0s:\n", "  k0s:\n    config: {spec: {api: {externalAddress: 10.10.4.10, sans: [10.10.4.10]}, "+
-		"network: {provider: calico}}}\n", 1)
-	const said = "warning: root@10.10.0.2:22: /etc/k0s/k0s.yaml differs from the cluster file in spec.network.provider"
-	for name, c := range map[string]struct {
-		running string // k0s.yaml; empty for a new host
-		want    bool
-	}{
-		"new host":           {"", false},
-		"same configuration": {"spec: {api: {externalAddress: 10.10.4.10, sans: [10.10.4.10]}, network: {provider: calico}}", false},
-		"only the load balancer's address is missing": {"spec: {network: {provider: calico}}", false},
-		"different network provider":                  {"spec: {api: {externalAddress: 10.10.4.10, sans: [10.10.4.10]}, network: {provider: kuberouter}}", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := machinetest.New(t, file)
-			if c.running != "" {
-				w.ControlPlane("10.10.0.2")
-				w.Hosts["10.10.0.2"].Files[k0s.ConfigPath] = c.running
-			}
-			machinetest.ExpectProblems(t, inspect(t, w, nil, nil).CheckK0s())
-			if got := strings.Contains(w.Output.String(), said); got != c.want || !c.want && strings.Contains(w.Output.String(), "warning") {
-				t.Errorf("got output: %s", w.Output)
-			}
-		})
-	}
-}
-
 func TestHostnameNotationDoesNotMatter(t *testing.T) {
 	w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "  k0s:\n", "  k0s:\n    config: {spec: {api: {externalAddress: LB.Example.}}}\n", 1))
 	w.ControlPlane("10.10.0.2")
@@ -524,17 +497,17 @@ func TestWriteConfigKeepsFirstBackup(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	h := w.Hosts["10.10.0.2"]
 	m := inspect(t, w, nil, nil).Seed
-	if err := m.writeConfig(t.Context(), config.Object{"a": "new"}); err != nil {
+	if err := m.WriteConfig(t.Context(), config.Object{"a": "new"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := h.Did(); got != "run mkdir -p /etc/k0s\nwrite /etc/k0s/k0s.yaml" || h.Modes[k0s.ConfigPath] != 0o600 {
 		t.Errorf("new file: did %s", got)
 	}
 	h.Forget()
-	if err := m.writeConfig(t.Context(), config.Object{"a": "new"}); err != nil || h.Did() != "" {
+	if err := m.WriteConfig(t.Context(), config.Object{"a": "new"}); err != nil || h.Did() != "" {
 		t.Errorf("unchanged file: %v, did %s", err, h.Did())
 	}
-	if err := m.writeConfig(t.Context(), config.Object{"a": "other"}); err != nil {
+	if err := m.WriteConfig(t.Context(), config.Object{"a": "other"}); err != nil {
 		t.Fatal(err)
 	}
 	const backup = "/etc/k0s/k0s.yaml.kubectl-ha-backup"

@@ -138,10 +138,7 @@ func (cp *ControlPlane) CheckGrowth(ctx context.Context, members []etcd.Member, 
 	}
 	problems = append(problems, cp.checkReady(ctx)...)
 	problems = append(problems, cp.checkVersions()...)
-	for _, m := range cp.MissingExternalAddress() {
-		problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the load balancer's address %s: run `kubectl "+
-			"ha-init -f FILE` first", m.Conn.Name(), cp.File.LoadBalancer.Address))
-	}
+	problems = append(problems, cp.checkExternalAddress()...)
 	for _, problem := range cp.checkEtcd(ctx, leaving...) {
 		problems = append(problems, cp.Seed.At(problem))
 	}
@@ -149,6 +146,16 @@ func (cp *ControlPlane) CheckGrowth(ctx context.Context, members []etcd.Member, 
 		problems = append(problems, cp.Seed.At(problem))
 	}
 	return joining, problems
+}
+
+// checkExternalAddress returns an error for each member that doesn't use the load balancer yet.
+func (cp *ControlPlane) checkExternalAddress() []error {
+	var problems []error
+	for _, m := range cp.MissingExternalAddress() {
+		problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the load balancer's address %s: run `kubectl "+
+			"ha-init -f FILE` first", m.Conn.Name(), cp.File.LoadBalancer.Address))
+	}
+	return problems
 }
 
 // checkReady returns an error for each member that isn't ready. It waits for members that are still starting.
@@ -170,7 +177,7 @@ func (cp *ControlPlane) checkVersions() []error {
 	var problems []error
 	for _, m := range cp.Controllers {
 		if m.Voter && !k0s.SameVersion(m.Facts.K0sVersion, cp.Seed.Facts.K0sVersion) {
-			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade first",
+			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with `kubectl ha-update -f FILE`",
 				m.Conn.Name(), m.Facts.K0sVersion, cp.Seed.Conn.Name(), cp.Seed.Facts.K0sVersion))
 		}
 	}

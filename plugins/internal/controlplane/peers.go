@@ -107,7 +107,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 			return true
 		}
 		object, _ := cp.WithAddresses(m.Config, m)
-		return len(object.Differences(m.Config)) == 0
+		return len(object.Changes(m.Config, nil)) == 0
 	})
 }
 
@@ -140,7 +140,7 @@ func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 		object, _ := cp.WithAddresses(m.Config, m)
 		line := cp.Report.Host(m.Name())
 		if etcd.Tolerates(etcd.Voters(members)) == 0 && !cp.lacksPeer(m) { // without this controller, etcd would lose its quorum
-			if err := m.writeConfig(ctx, object); err != nil {
+			if err := m.WriteConfig(ctx, object); err != nil {
 				return m.At(err)
 			}
 			m.Config = object

@@ -91,7 +91,7 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	}
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		connect := func(ctx context.Context, _ config.Connection) (machine.Remote, error) {
-			return cp.connectUnlisted(ctx, m.Entry)
+			return cp.ConnectUnlisted(ctx, m.Entry)
 		}
 		if m.inspect(ctx, connect, (*Controller).inspectK0s); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)
@@ -111,8 +111,8 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	return reachable
 }
 
-// connectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.
-func (cp *ControlPlane) connectUnlisted(ctx context.Context, entry *config.Host) (machine.Remote, error) {
+// ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.
+func (cp *ControlPlane) ConnectUnlisted(ctx context.Context, entry *config.Host) (machine.Remote, error) {
 	ways := cp.File.Cluster.ConnectionsTo(entry.Conn.Address())
 	for i, way := range ways {
 		if cp.Override != nil {

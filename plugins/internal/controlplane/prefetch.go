@@ -9,11 +9,13 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -43,10 +45,13 @@ func neededFiles(cluster *config.File, conn config.Connection) []string {
 		if h.Conn.String() == conn.String() {
 			pki := path.Join(h.DataDirOrDefault(), "pki")
 			return []string{
-				pki + "/ca.crt", pki + "/admin.conf", pki + "/server.crt",
+				k0s.ConfigPath, pki + "/ca.crt", pki + "/admin.conf", pki + "/server.crt",
 				pki + "/etcd/ca.crt", pki + "/etcd/peer.crt", pki + "/apiserver-etcd-client.crt", pki + "/apiserver-etcd-client.key",
 			}
 		}
+	}
+	if slices.ContainsFunc(cluster.Cluster.Workers(), func(h *config.Host) bool { return h.Conn.String() == conn.String() }) {
+		return nil
 	}
 	return []string{cluster.LoadBalancer.ConfigPath, haproxy.DefaultClientFile}
 }
@@ -102,6 +107,9 @@ func (p *prefetched) ReadFile(ctx context.Context, name string) ([]byte, error) 
 
 // readFiles returns the content of those files that exist.
 func readFiles(ctx context.Context, remote machine.Remote, paths []string) (map[string][]byte, error) {
+	if len(paths) == 0 {
+		return nil, nil
+	}
 	command := "set -- " + shell.Join(paths) + "\n" + `for f; do
 	shift
 	[ ! -e "$f" ] || set -- "$@" "$f"

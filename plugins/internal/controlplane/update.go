@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // DesiredConfig returns the k0s.yaml that an existing member should have: the cluster file's, with the member's addresses. It keeps
@@ -16,6 +18,9 @@ import (
 func (cp *ControlPlane) DesiredConfig(m *Controller) config.Object {
 	object, _ := cp.WithAddresses(cp.File.Cluster.K0s.Config, m)
 	object, _ = object.ForController("", "", m.Config.SANs())
+	if cp.File.LoadBalancer.CPLB && m.Config.Unicast() { // ha-join and ha-eject change them
+		object = object.ForPeers(m.Address.String(), m.Config.Peers())
+	}
 	return object
 }
 
@@ -28,25 +33,27 @@ func (cp *ControlPlane) InstallFlags(m *Controller) []string {
 	return nil
 }
 
-// Reinstall writes the k0s.yaml of an existing member, and its service with the flags and environment variables from the cluster file. It
-// doesn't restart k0s.
-func (cp *ControlPlane) Reinstall(ctx context.Context, m *Controller, object config.Object) error {
-	if err := m.writeConfig(ctx, object); err != nil {
-		return err
-	}
-	m.Config = object
-	return m.InstallService(ctx, "", cp.InstallFlags(m)...)
-}
-
-// CheckUpdate finds out which controllers are members, and returns the reasons why k0s can't be restarted on them now.
+// CheckUpdate returns the reasons why k0s can't be restarted on the controllers now. It drops those from cp that aren't members.
 func (cp *ControlPlane) CheckUpdate(ctx context.Context) []error {
+	if !cp.Existed() {
+		return []error{errors.New("no reachable host is a member of a control plane: to set one up, run `kubectl ha-init -f FILE`")}
+	}
 	members, err := cp.RunningMembers(ctx)
 	if err != nil {
 		return []error{err}
 	}
-	problems := append(cp.CompareMembers(ctx, members), cp.checkVoters(ctx, members)...)
-	problems = append(problems, cp.checkUnlisted(ctx)...)
-	return append(problems, cp.checkAPI(ctx, nil)...)
+	problems := slices.Concat(cp.CompareMembers(ctx, members), cp.checkVoters(ctx, members), cp.CheckK0s(), cp.checkAPI(ctx, nil))
+	for _, s := range cp.Unlisted {
+		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same settings: add it "+
+			"with `kubectl ha-join -f FILE %s`", s.Name, s.Address))
+	}
+	cp.Controllers = slices.DeleteFunc(cp.Controllers, func(m *Controller) bool {
+		if !m.Voter {
+			cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `kubectl ha-join -f FILE`")
+		}
+		return !m.Voter
+	})
+	return append(problems, cp.checkExternalAddress()...)
 }
 
 // Leader returns the controller whose etcd member is the leader, or nil if it isn't in the file.
@@ -60,16 +67,41 @@ func (cp *ControlPlane) Leader(ctx context.Context) (*Controller, error) {
 	return nil, errors.New("etcd has no leader: run `kubectl etcd-members`")
 }
 
-// AwaitOthers waits until all etcd members except one are healthy, so that k0s can restart on that one.
+// AwaitOthers waits until all controllers except one are healthy, so that k0s can restart on that one. If they aren't, the error is a
+// cli.RefusedError. If etcd doesn't run on that controller, a restart can't cost the quorum, so the others don't matter.
 func (cp *ControlPlane) AwaitOthers(ctx context.Context, m *Controller) error {
-	return cp.AwaitStart(ctx, "the other etcd members are healthy", func(ctx context.Context) error {
-		members, err := cp.EtcdMembers(ctx)
+	if !m.Running() && !m.runsEtcd(ctx) {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(cp.Controllers), func(other *Controller) bool { return other == m })
+	if len(others) == 0 {
+		return nil
+	}
+	err := cp.awaitWithin(ctx, readyTimeout, "the other controllers are healthy", func(ctx context.Context) error {
+		s, _, err := cp.Ask(ctx, others)
+		if err == nil {
+			err = etcd.CanGrow(s, m.Runs)
+		}
 		if err != nil {
 			return err
 		}
-		own, _ := etcd.ByAddress(members, m.Address)
-		return errors.Join(cp.checkEtcd(ctx, own)...)
+		return machine.Each(ctx, others, cp.Parallel, func(ctx context.Context, other *Controller) error { return other.Ready(ctx) })
 	})
+	if err != nil {
+		return cli.Refuse("refused to restart k0s on %s, because another controller is unhealthy: %w: fix that, and run the same command again",
+			m.Name(), err)
+	}
+	return nil
+}
+
+// runsEtcd reports whether etcd may be running on the host.
+func (m *Controller) runsEtcd(ctx context.Context) bool {
+	conn, err := m.Conn.DialContext(ctx, "tcp", "127.0.0.1:2379")
+	if err != nil {
+		return !machine.ConnectionRefused(err)
+	}
+	_ = conn.Close() // nothing was sent
+	return true
 }
 
 // HandOver prepares the control plane for a restart of k0s on one controller. Another member becomes etcd's leader, and this run uses
@@ -92,32 +124,37 @@ func (cp *ControlPlane) HandOver(ctx context.Context, m *Controller) error {
 	return nil
 }
 
-// Restart restarts k0s on a controller, and waits until it works again.
+// Restart restarts k0s on a controller, and waits until its API server is ready.
 func (cp *ControlPlane) Restart(ctx context.Context, m *Controller) error {
 	if err := m.releaseAddress(ctx); err != nil {
 		return m.At(err)
 	}
-	if err := m.Conn.Service(k0s.ControllerService).Restart(ctx); err != nil {
-		return m.At(err)
+	if err := m.RestartK0s(ctx); err != nil {
+		return err
 	}
 	m.MarkStopped()
 	return cp.AwaitRestart(ctx, m)
 }
 
-// AwaitRestart waits until a controller's API server is ready and all etcd members are healthy. It ends early if k0s doesn't start.
+// AwaitRestart waits until a controller's API server is ready, which requires a healthy etcd member. It ends early if k0s doesn't start.
 func (cp *ControlPlane) AwaitRestart(ctx context.Context, m *Controller) error {
-	var crash error
-	err := cp.Await(ctx, "the API server on "+m.Name()+" is ready again", func(ctx context.Context) error {
-		err := m.up(ctx)
+	return cp.AwaitK0s(ctx, m.Machine, "the API server on "+m.Name()+" is ready again", m.up)
+}
+
+// AwaitComponents waits until kube-controller-manager and kube-scheduler listen on their ports. The API server is also ready without them.
+func (cp *ControlPlane) AwaitComponents(ctx context.Context, m *Controller) error {
+	const maxName = 15 // Linux shortens the names of processes
+	return cp.AwaitK0s(ctx, m.Machine, "all components run on "+m.Name(), func(ctx context.Context) error {
+		facts, err := m.Conn.Facts(ctx)
 		if err != nil {
-			if crash = m.Crashes(ctx); crash != nil {
-				return nil
+			return err
+		}
+		listening := slices.Collect(maps.Values(facts.ListeningTCP))
+		for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
+			if !m.Status().Disables(name) && !slices.Contains(listening, name[:min(len(name), maxName)]) {
+				return fmt.Errorf("%s hasn't started yet", name)
 			}
 		}
-		return err
+		return nil
 	})
-	if err = errors.Join(crash, err); err != nil {
-		return fmt.Errorf("the API server on %s didn't become ready: %w", m.Name(), err)
-	}
-	return cp.AwaitEtcd(ctx)
 }

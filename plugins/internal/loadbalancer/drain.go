@@ -92,14 +92,18 @@ func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 				if !slices.Contains(drained, h) {
 					return nil
 				}
-				client, servers, err := lb.inState(ctx, h, t, haproxy.Drain)
-				for _, server := range servers {
-					err = errors.Join(err, client.SetServerState(ctx, server, haproxy.Ready))
-				}
-				return err
+				return lb.undrain(ctx, h, t)
 			})
 		},
 	})
+}
+
+func (lb *LoadBalancer) undrain(ctx context.Context, h *Host, t Target) error {
+	client, servers, err := lb.inState(ctx, h, t, haproxy.Drain)
+	for _, server := range servers {
+		err = errors.Join(err, client.SetServerState(ctx, server, haproxy.Ready))
+	}
+	return err
 }
 
 // drain drains the servers, and checks that none of the target's servers is still ready.
@@ -122,25 +126,6 @@ func (lb *LoadBalancer) drain(ctx context.Context, h *Host, t Target, client *ha
 	}
 	lb.Report.Host(h.Conn.Name()).Done("drained " + t.Name)
 	return nil
-}
-
-// WithoutTraffic calls f while HAProxy sends no new connections to a controller. If HAProxy has no other server, it still does.
-func (lb *LoadBalancer) WithoutTraffic(ctx context.Context, t Target, f func(context.Context) error) error {
-	drain := drainHAProxy("", lb, t)
-	err := drain.Run(ctx)
-	var refused *cli.RefusedError
-	switch {
-	case err == nil:
-		err = AwaitQuiet("", lb, t).Run(ctx)
-	case errors.As(err, &refused): // it's the only server
-		err = nil
-	}
-	if err == nil {
-		err = f(ctx)
-	}
-	undoing, cancel := lb.WithTimeout(context.WithoutCancel(ctx))
-	defer cancel()
-	return errors.Join(err, drain.Undo(undoing))
 }
 
 func (t Target) stillConnecting() error {

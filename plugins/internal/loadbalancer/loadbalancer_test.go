@@ -192,7 +192,7 @@ func TestInstallHAProxy(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			h := w.Hosts["10.10.4.10"]
 			c.change(h)
-			s := Install("", balanced(t, w))
+			s := Install(balanced(t, w))
 			lines, err := s.Detail(t.Context())
 			if got := strings.Join(lines, "\n"); err != nil || got != c.detail {
 				t.Errorf("detail: %s, %v", got, err)

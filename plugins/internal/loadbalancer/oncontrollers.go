@@ -106,6 +106,13 @@ const keepalivedService = "keepalived"
 // moveTimeout limits how long another controller may take to get the address. With keepalived, it usually takes less than a second.
 const moveTimeout = 20 * time.Second
 
+func awaitMove(ctx context.Context, cp *controlplane.ControlPlane) error {
+	lb := cp.File.LoadBalancer
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	return cp.Await(ctx, "another controller has the address "+lb.Address, func(ctx context.Context) error { return responds(ctx, cp) })
+}
+
 // moveAddress stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
 // come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
 func moveAddress(cp *controlplane.ControlPlane, t Target) step.Step {
@@ -134,9 +141,7 @@ func moveAddress(cp *controlplane.ControlPlane, t Target) step.Step {
 				return m.At(err)
 			}
 			cp.Report.Host(m.Name()).Done("stopped and disabled keepalived")
-			ctx, cancel := context.WithTimeout(ctx, moveTimeout)
-			defer cancel()
-			return cp.Await(ctx, "another controller has the address "+lb.Address, func(ctx context.Context) error { return responds(ctx, cp) })
+			return awaitMove(ctx, cp)
 		},
 		Undo: func(ctx context.Context) error {
 			if !stopped {

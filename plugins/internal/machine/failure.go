@@ -14,12 +14,17 @@ func (s *Settings) EachHost(ctx context.Context, hosts []*Machine, f func(contex
 		if err == nil || ctx.Err() != nil || m.Entry.IsController() {
 			return err
 		}
-		if m.Failure == nil {
-			m.Failure = m.At(err)
-			s.Report.Warn(fmt.Sprintf("%v: continuing without this worker", m.Failure))
-		}
+		s.ContinueWithout(m, err)
 		return nil
 	})
+}
+
+// ContinueWithout warns about a problem of a worker, and makes later steps leave it out.
+func (s *Settings) ContinueWithout(m *Machine, err error) {
+	if m.Failure == nil {
+		m.Failure = m.At(err)
+		s.Report.Warn(fmt.Sprintf("%v: continuing without this worker", m.Failure))
+	}
 }
 
 // Working returns the hosts that haven't failed during this run.

@@ -55,17 +55,22 @@ func (m *Machine) hooks(stage string) []string {
 }
 
 func (m *Machine) runHooks(ctx context.Context, line *report.HostLine, stage string) error {
-	for i, command := range m.hooks(stage) {
-		line.Update(fmt.Sprintf("hook %d of %d", i+1, len(m.hooks(stage))))
-		if err := m.Conn.Script(ctx, command); err != nil {
-			return fmt.Errorf("hook apply.%s[%d]: %w", stage, i, err)
-		}
-	}
-	if stage != "after" {
-		return nil
+	if err := m.RunCommands(ctx, line, "apply."+stage, m.hooks(stage)); err != nil || stage != "after" {
+		return err
 	}
 	_, err := m.Conn.Output(ctx, "rm -f "+pendingHooks, nil)
 	return err
+}
+
+// RunCommands runs the commands of a hook, such as "upgrade.before", until one fails.
+func (m *Machine) RunCommands(ctx context.Context, line *report.HostLine, hook string, commands []string) error {
+	for i, command := range commands {
+		line.Update(fmt.Sprintf("hook %d of %d", i+1, len(commands)))
+		if err := m.Conn.Script(ctx, command); err != nil {
+			return m.At(fmt.Errorf("hook %s[%d]: %w", hook, i, err))
+		}
+	}
+	return nil
 }
 
 // markPendingHooks writes pendingHooks on a new host that has "after" hooks.

@@ -65,6 +65,35 @@ func (m *Machine) findBinary(ctx context.Context) error {
 	return nil
 }
 
+// InspectWorkers connects to the workers and collects their state. It returns those for which that worked, and the others.
+func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.Host, parallel int) (inspected, unreachable []*Machine) {
+	all := make([]*Machine, len(entries))
+	for i, entry := range entries {
+		all[i] = &Machine{Entry: entry}
+	}
+	_ = host.Each(ctx, all, parallel, func(ctx context.Context, m *Machine) error {
+		m.Inspect(ctx, connect, m.InspectWorker)
+		return nil
+	})
+	for _, m := range all {
+		if m.Inspected {
+			inspected = append(inspected, m)
+		} else {
+			unreachable = append(unreachable, m)
+		}
+	}
+	return inspected, unreachable
+}
+
+// Close closes the connections to the hosts.
+func Close(hosts ...[]*Machine) {
+	for _, m := range slices.Concat(hosts...) {
+		if m.Conn != nil {
+			_ = m.Conn.Close() // all work is done, and closing a lost connection returns an error
+		}
+	}
+}
+
 // InspectWorker collects the state of a worker, for Inspect.
 func (m *Machine) InspectWorker(ctx context.Context) error {
 	m.New = true

@@ -79,6 +79,8 @@ type Machine struct {
 	CA        string // fingerprint of the cluster's CA; empty if the host doesn't belong to a cluster
 	APIServer string // URL that a worker's kubelet uses; empty if it hasn't joined
 
+	Restarted time.Time // when RestartK0s last succeeded, on the host's clock
+
 	installPath  string // where Release installs the k0s binary
 	namesake     bool   // another controller has the same hostname
 	hooksPending bool   // an interrupted run set up the host, but didn't run its "after" hooks
@@ -152,6 +154,15 @@ func (m *Machine) Stop(ctx context.Context) error {
 		return nil
 	}
 	return m.Conn.Service(m.ServiceName()).Stop(ctx)
+}
+
+// RestartK0s restarts k0s, or starts it.
+func (m *Machine) RestartK0s(ctx context.Context) error {
+	if err := m.Conn.Service(m.ServiceName()).Restart(ctx); err != nil {
+		return m.At(err)
+	}
+	m.Restarted = time.Now().Add(m.Facts.ClockOffset)
+	return nil
 }
 
 // Health returns the state of a host from its facts.

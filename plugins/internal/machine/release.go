@@ -41,7 +41,7 @@ func chooseVersion(ctx context.Context, web *http.Client, fresh []*Machine, want
 	if running != "" {
 		if wants.Version != "" && !k0s.SameVersion(wants.Version, running) {
 			return "", fmt.Errorf("the cluster runs k0s %s, but the cluster file says %s: correct spec.k0s.version, or upgrade the "+
-				"controllers with `kubectl ha-update -f FILE`", running, wants.Version)
+				"cluster with `kubectl ha-update -f FILE`", running, wants.Version)
 		}
 		return running, nil
 	}
@@ -127,7 +127,6 @@ func (r *Release) check() []error {
 	var problems []error
 	var installed []*Machine
 	for _, m := range FilterNew(r.hosts) {
-		file := m.Entry.K0sBinaryPath
 		switch r.originOf(m) {
 		case originHost:
 			if m.Facts.K0sVersion == "" {
@@ -137,18 +136,23 @@ func (r *Release) check() []error {
 			}
 			installed = append(installed, m)
 		case originFile:
-			if _, known := r.files[file]; known {
-				continue
-			}
-			f, err := Measure(file)
-			if err != nil {
-				problems = append(problems, fmt.Errorf("%s: reading k0sBinaryPath: %w", m.Conn.Name(), err))
-			}
-			r.files[file] = f
+			problems = append(problems, Problems(r.measure(m))...)
 		case originMember, originCache, originDownload:
 		}
 	}
 	return append(problems, r.checkVersions(installed)...)
+}
+
+// measure reads the file in the host's k0sBinaryPath, unless another host has the same one.
+func (r *Release) measure(m *Machine) (err error) {
+	file := m.Entry.K0sBinaryPath
+	if _, known := r.files[file]; known || r.originOf(m) != originFile {
+		return nil
+	}
+	if r.files[file], err = Measure(file); err != nil {
+		return fmt.Errorf("%s: reading k0sBinaryPath: %w", m.Conn.Name(), err)
+	}
+	return nil
 }
 
 // checkVersions returns an error for each host that has the wrong version of k0s.

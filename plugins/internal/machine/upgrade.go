@@ -1,49 +1,45 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// ChooseUpgrade returns the k0s version that running hosts should have. If the cluster file has none, it's empty, and only the binaries in
-// k0sBinaryPath count.
-func ChooseUpgrade(web *http.Client, hosts []*Machine, version string) (*Release, []error) {
+// UpgradeTo returns a release for running hosts. If the version is empty, only the binaries in k0sBinaryPath count.
+func UpgradeTo(web *http.Client, hosts []*Machine, version string) (*Release, error) {
 	r := &Release{hosts: hosts, web: web, version: version, files: map[string]File{}}
-	var problems []error
 	for _, m := range hosts {
-		file := m.Entry.K0sBinaryPath
-		if _, known := r.files[file]; known || file == "" {
-			continue
+		if err := r.measure(m); err != nil {
+			return nil, err
 		}
-		f, err := Measure(file)
-		if err != nil {
-			problems = append(problems, fmt.Errorf("%s: reading k0sBinaryPath: %w", m.Conn.Name(), err))
-		}
-		r.files[file] = f
 	}
-	return r, problems
+	return r, nil
 }
 
-// Upgrade describes how a host's k0s changes, such as "v1.36.3+k0s.2 → v1.36.4+k0s.0". It's empty if the host already has the right binary
-// and k0s runs with it.
-func (r *Release) Upgrade(ctx context.Context, m *Machine, running string) (string, error) {
-	switch file := m.Entry.K0sBinaryPath; {
-	case file != "":
-		have, err := m.executable(ctx)
-		if err != nil || have.SHA256 == r.files[file].SHA256 && k0s.SameVersion(running, m.Facts.K0sVersion) {
-			return "", err
+// Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty if k0s can stay as it
+// is. wanted is the version in the cluster file, which can be empty.
+func (m *Machine) Upgrade(ctx context.Context, local *Samples, running, wanted string) (string, error) {
+	if file := m.Entry.K0sBinaryPath; originOf(m, wanted, false) == originFile {
+		sum, err := local.of(file)
+		if err != nil {
+			return "", fmt.Errorf("reading k0sBinaryPath: %w", err)
 		}
-		return running + " → " + file, nil
-	case m.Entry.UseExistingK0s && !k0s.SameVersion(running, m.Facts.K0sVersion):
-		return running + " → " + m.Facts.K0sVersion, nil
-	case m.Entry.UseExistingK0s || r.version == "" || k0s.SameVersion(running, r.version):
-		return "", nil
+		if have, err := m.fileStates(ctx, m.K0s.Binary); err != nil || have[0].fingerprint != sum {
+			return file, err
+		}
 	}
-	return running + " → " + r.version, nil
+	for _, version := range []string{wanted, m.Facts.K0sVersion} {
+		if version != "" && !k0s.SameVersion(running, version) {
+			return cmp.Or(wanted, version), nil
+		}
+	}
+	return "", nil
 }
 
 // NewBinary returns the path of a k0s binary that the host doesn't use yet.
@@ -61,7 +57,10 @@ func (r *Release) Stage(ctx context.Context, s *Settings, m *Machine) (k0s.Versi
 	staged := k0s.Node{Machine: m.Conn, Binary: m.NewBinary()}
 	text, err := staged.Version(ctx)
 	if err != nil {
-		return k0s.Version{}, err
+		return k0s.Version{}, fmt.Errorf("the new k0s binary doesn't start: %w", err)
+	}
+	if r.version != "" && !k0s.SameVersion(text, r.version) {
+		return k0s.Version{}, fmt.Errorf("its k0s binary is %s, but spec.k0s.version is %s: correct one of them", text, r.version)
 	}
 	return k0s.ParseVersion(text)
 }
@@ -72,4 +71,34 @@ func (m *Machine) UseNewBinary(ctx context.Context) error {
 		return fmt.Errorf("replacing the k0s binary: %w", err)
 	}
 	return nil
+}
+
+// AwaitK0s waits for a condition after k0s was started. It ends early if k0s or one of its components keeps crashing. Its error contains the
+// cause from k0s's log.
+func (s *Settings) AwaitK0s(ctx context.Context, m *Machine, what string, condition func(context.Context) error) error {
+	const interval = 2 * time.Second // reading the log is expensive
+	var crashing []string
+	checked := time.Now()
+	err := s.Await(ctx, what, func(ctx context.Context) error {
+		problem := condition(ctx)
+		if problem == nil || time.Since(checked) < interval {
+			return problem
+		}
+		var err error
+		if crashing, err = m.K0s.Crashing(ctx, m.ServiceName()); err != nil || len(crashing) > 0 {
+			return err
+		}
+		checked = time.Now()
+		return problem
+	})
+	if len(crashing) > 0 {
+		err = fmt.Errorf("%s doesn't start on %s", crashing[0], m.Name())
+	}
+	if err == nil {
+		return nil
+	}
+	if last := m.K0s.LastError(ctx); last != "" {
+		return fmt.Errorf("%w: %s", err, last)
+	}
+	return err
 }

@@ -94,7 +94,7 @@ func DescribeVoters(members []etcd.Member) string {
 
 // checkNodes checks the Nodes of the controllers. AwaitWorkers has already waited for those of the workers.
 func (op *Operation) checkNodes(ctx context.Context) (string, error) {
-	nodes, err := op.nodes(ctx)
+	nodes, err := op.ControlPlane.Nodes(ctx)
 	if err != nil {
 		return "", err
 	}

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -82,9 +82,6 @@ func New(o *Options, command string, settings *machine.Settings, connect control
 	if o.Discovery != nil {
 		op.ControlPlane.Override = o.Discovery.Override
 	}
-	for _, h := range o.Cluster.Cluster.Workers() {
-		op.Workers = append(op.Workers, &machine.Machine{Entry: h})
-	}
 	return op
 }
 
@@ -93,22 +90,11 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	var inspecting sync.WaitGroup
 	inspecting.Go(func() { op.ControlPlane.Inspect(ctx) })
 	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
-	inspecting.Go(func() {
-		_ = host.Each(ctx, op.Workers, op.Settings.Parallel, func(ctx context.Context, m *machine.Machine) error {
-			m.Inspect(ctx, op.connect, m.InspectWorker)
-			return nil
-		})
-	})
+	inspecting.Go(func() { op.InspectWorkers(ctx, op.Options.Cluster.Cluster.Workers()) })
 	inspecting.Wait()
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	op.Workers = slices.DeleteFunc(op.Workers, func(m *machine.Machine) bool {
-		if !m.Inspected {
-			op.unreachableWorkers = append(op.unreachableWorkers, m)
-		}
-		return !m.Inspected
-	})
 	op.copyAddress()
 	if op.ControlPlane.Disables(controlplane.Konnectivity) {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
@@ -117,6 +103,15 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	op.copyKubeletDirs()
 	return op.checkKubeconfig(ctx)
 }
+
+// InspectWorkers connects to workers, which replace those that the operation had.
+func (op *Operation) InspectWorkers(ctx context.Context, entries []*config.Host) {
+	machine.Close(op.Workers, op.unreachableWorkers)
+	op.Workers, op.unreachableWorkers = machine.InspectWorkers(ctx, op.connect, entries, op.Settings.Parallel)
+}
+
+// UnreachableWorkers returns the workers that couldn't be inspected.
+func (op *Operation) UnreachableWorkers() []*machine.Machine { return op.unreachableWorkers }
 
 // Hosts returns all hosts in the Cluster document, controllers first.
 func (op *Operation) Hosts() []*machine.Machine {
@@ -212,11 +207,7 @@ func (op *Operation) Close() {
 	if op.former != nil {
 		op.former.Close()
 	}
-	for _, m := range slices.Concat(op.Workers, op.unreachableWorkers) {
-		if m.Conn != nil {
-			_ = m.Conn.Close() // all work is done, and closing a lost connection returns an error
-		}
-	}
+	machine.Close(op.Workers, op.unreachableWorkers)
 }
 
 // lock keeps other commands and the syncer from changing the control plane. Other commands respect a lock file on the

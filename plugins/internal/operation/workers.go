@@ -12,6 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -27,7 +28,7 @@ func (op *Operation) TolerateWorkers(ctx context.Context) {
 	if !op.ControlPlane.Existed() {
 		return
 	}
-	nodes, err := op.nodes(ctx)
+	nodes, err := op.ControlPlane.Nodes(ctx)
 	for _, m := range op.unreachableWorkers {
 		// If the API is down, the worker may be new. The run starts the API first, and then finds out.
 		if hasNode(m, nodes) || err != nil {
@@ -42,14 +43,6 @@ func (op *Operation) TolerateWorkers(ctx context.Context) {
 	for _, m := range op.Workers {
 		m.Tolerated = err == nil && !m.New && !nodeOf(nodes, m).Ready
 	}
-}
-
-func (op *Operation) nodes(ctx context.Context) ([]kube.Node, error) {
-	k, err := op.ControlPlane.API(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return k.Nodes(ctx)
 }
 
 // nodeOf returns the host's Node. If it doesn't exist, the result only has the name.
@@ -98,7 +91,7 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 			if len(awaited()) == 0 {
 				return "there are none to wait for", nil
 			}
-			nodes, err := op.nodes(ctx)
+			nodes, err := op.ControlPlane.Nodes(ctx)
 			if errors.Is(err, controlplane.ErrNotRunning) {
 				return "", nil // a dry run
 			}
@@ -117,7 +110,7 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 				line := op.Settings.Report.Host(m.Name())
 				line.Update("waiting for its Node")
 				err := op.Settings.Await(ctx, m.Name()+" is ready", func(ctx context.Context) error {
-					nodes, err := op.nodes(ctx)
+					nodes, err := op.ControlPlane.Nodes(ctx)
 					if err == nil {
 						err = problem(nodes, m)
 					}
@@ -188,3 +181,18 @@ func printRemaining(out io.Writer, remaining []string) {
 
 // indented returns a text as an item of a list.
 func indented(text string) string { return "  - " + strings.ReplaceAll(text, "\n", "\n    ") }
+
+// CheckWorkers returns the problems with k0s installations that already exist on the workers.
+func CheckWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
+	var problems []error
+	for _, m := range workers {
+		if m.Facts.Services[k0s.ControllerService] == "active" {
+			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or correct the host's role")))
+		}
+		if !m.New && (!cp.Existed() || m.CA != "" && m.CA != cp.CA()) {
+			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): run `k0s stop` and `k0s reset` on it",
+				m.APIServer)))
+		}
+	}
+	return problems
+}

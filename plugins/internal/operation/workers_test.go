@@ -26,7 +26,7 @@ const (
 )
 
 // node returns a Node that isn't ready for this reason. If it's empty, the Node is ready.
-func node(name, address, problem string) runtime.Object {
+func workerNode(name, address, problem string) runtime.Object {
 	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: name}}
 	n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}
 	condition := corev1.NodeCondition{Type: corev1.NodeReady, Status: corev1.ConditionTrue, Message: problem}
@@ -65,9 +65,9 @@ func TestWorkersThatAreDown(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2")
 			c.change(w)
-			nodes := []runtime.Object{node("cp1", "10.10.0.2", ready), node("cp2", "10.10.1.2", ready)}
+			nodes := []runtime.Object{workerNode("cp1", "10.10.0.2", ready), workerNode("cp2", "10.10.1.2", ready)}
 			if !c.noNode {
-				nodes = append(nodes, node("w1", address, c.node))
+				nodes = append(nodes, workerNode("w1", address, c.node))
 			}
 			op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: fake.NewClientset(nodes...)})
 			op.TolerateWorkers(t.Context())
@@ -118,7 +118,7 @@ func TestNodesWithoutNetworkPlugin(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2")
 			w.Hosts["10.10.0.2"].Files[k0s.ConfigPath] = "spec: {network: {provider: " + c.provider + "}}"
-			api := &kube.Cluster{Client: fake.NewClientset(node("cp1", "10.10.0.2", c.nodes[0]), node("cp2", "10.10.1.2", c.nodes[1]))}
+			api := &kube.Cluster{Client: fake.NewClientset(workerNode("cp1", "10.10.0.2", c.nodes[0]), workerNode("cp2", "10.10.1.2", c.nodes[1]))}
 			op := inspected(t, w, etcdtest.New(), api)
 			op.Workers = nil
 			if _, err := op.checkNodes(t.Context()); (err == nil) != c.passes {

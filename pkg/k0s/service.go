@@ -1,0 +1,67 @@
+package k0s
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+)
+
+// Service is how k0s runs on a host.
+type Service struct {
+	Args        []string // command line of the running k0s; empty if it isn't running
+	Version     string   // of the running k0s if its binary was replaced since it started; otherwise empty
+	Environment map[string]string
+	Interrupted bool // an update has started, but not finished
+}
+
+// serviceScript prints one line each for Interrupted, Version and Args, and then the environment variables. `k0s status` takes up to a second,
+// and fails while k0s starts.
+const serviceScript = `if [ -d ` + formerDir + ` ]; then echo yes; else echo no; fi
+if [ -d /run/systemd/system ]; then pid=$(systemctl show -p MainPID "$service"); else pid=$(pgrep -of "^$binary ${service#k0s}"); fi
+pid=${pid#MainPID=}
+process=/proc/${pid:-0}
+{
+	echo "$([ "$process/exe" -ef "$binary" ] || "$process/exe" version)"
+	cat "$process/cmdline"
+	echo
+	grep -h '^Environment=' "` + units + `$service.service" "` + units + `$service` + k0sctlDropIn + `"
+	echo ---
+	cat ` + EnvironmentPath + `
+} 2>/dev/null
+echo end`
+
+// Service returns how the service with this name runs.
+func (n *Node) Service(ctx context.Context, name string) (Service, error) {
+	out, err := n.Machine.Output(ctx, "service="+name+" binary="+shell.Quote(n.binary())+"\n"+serviceScript, nil)
+	lines := strings.SplitN(out, "\n", 4)
+	if err == nil && len(lines) < 4 {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
+		return Service{}, fmt.Errorf("reading k0s's settings: %w", err)
+	}
+	inUnits, inFile, _ := strings.Cut(lines[3], "---\n")
+	variables := parseUnitEnvironment(inUnits)
+	maps.Copy(variables, parseEnvironment(inFile))
+	return Service{
+		Interrupted: lines[0] == "yes", Version: lines[1], Environment: variables,
+		Args: strings.FieldsFunc(lines[2], func(r rune) bool { return r == 0 }),
+	}, nil
+}
+
+// crashScript prints the processes that keep ending. k0s starts a component again if it ends (k0s v1.36.3, pkg/supervisor).
+const crashScript = `[ -d /run/systemd/system ] || exit 0
+systemctl -q is-active "$service" || echo k0s
+journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --value "$service")" |
+	sed -n 's/.*msg="Restarted (2)".*component=\(etcd\|containerd\|kube[a-z-]*\).*/\1/p'`
+
+// Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started. Without systemd, it finds
+// none.
+func (n *Node) Crashing(ctx context.Context, service string) ([]string, error) {
+	out, err := n.Machine.Output(ctx, "service="+service+"\n"+crashScript, nil)
+	return strings.Fields(out), err
+}

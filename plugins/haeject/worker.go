@@ -1,0 +1,220 @@
+package haeject
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// worker is the worker to remove. It has a Node, an entry in the cluster file, or both.
+type worker struct {
+	removalOptions
+	node  *kube.Node       // nil if it has none
+	entry *config.Host     // in the cluster file; nil if it has none
+	host  *machine.Machine // may be unreachable
+}
+
+// removeWorker removes the worker that the argument names. If there's none, it returns the error unknown.
+func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unknown error) error {
+	w, err := findWorker(ctx, op, o.removalOptions, o.workers)
+	if err != nil || w == nil {
+		return cmp.Or(err, unknown)
+	}
+	if w.entry == nil {
+		defer machine.Close([]*machine.Machine{w.host}) // the operation closes the others
+	}
+	if o.ReplacedBy != nil {
+		return &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the new one to the cluster file, "+
+			"and run `kubectl ha-init`", w.name())}
+	}
+	if err := cli.Preflight(w.check(ctx, op.ControlPlane)); err != nil {
+		return err
+	}
+	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
+		return op.Settings.Report.Prompt(func() error {
+			fmt.Fprintf(confirmer.Out, "Remove the worker %s:\n%s\n", w.name(), strings.Join(w.effects(w.node, w.skipDrain(), w.hosts()), "\n"))
+			return confirmer.Confirm(ctx, "Remove "+w.name()+"?", "rerun with --yes")
+		})
+	}
+	return op.Run(ctx, workerSteps(op, w), confirm, func(out io.Writer, result step.Result) {
+		fmt.Fprintf(out, "%s.\nRemoved %s.\n", result, w.name())
+		w.printLeftovers(out, w.hosts())
+	})
+}
+
+// findWorker finds a worker by the name or address of its Node, or of its entry. It returns nil if there's none.
+func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, entries []*config.Host) (*worker, error) {
+	nodes, err := op.ControlPlane.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	nodes = slices.DeleteFunc(nodes, func(n kube.Node) bool { return n.ControlPlane })
+	address, _ := netip.ParseAddr(r.Name) // a name becomes the zero value, which matches no Node
+	named := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool {
+		return !strings.EqualFold(n.Name, r.Name) && !slices.Contains(n.Addresses, address.Unmap())
+	})
+	listed := slices.DeleteFunc(slices.Clone(entries), func(h *config.Host) bool {
+		return (&config.Cluster{Hosts: []*config.Host{h}}).Find(r.Name) == nil
+	})
+	w := &worker{removalOptions: r}
+	switch {
+	case len(named) > 1 || len(listed) > 1:
+		return nil, &cli.UsageError{Err: fmt.Errorf("%q matches several workers: use the name of the Node", r.Name)}
+	case len(listed) == 1:
+		w.host = inspect(ctx, op, listed)[0]
+		w.node = nodeOf(w.host, nodes)
+	case len(named) == 1:
+		w.node, w.host = &named[0], hostOf(ctx, op, named[0], entries)
+	default:
+		return nil, nil
+	}
+	if slices.Contains(entries, w.host.Entry) {
+		w.entry = w.host.Entry
+	}
+	return w, ctx.Err()
+}
+
+func inspect(ctx context.Context, op *operation.Operation, entries []*config.Host) []*machine.Machine {
+	op.InspectWorkers(ctx, entries)
+	return slices.Concat(op.Workers, op.UnreachableWorkers())
+}
+
+// nodeOf returns the Node of a host that may be unreachable. It returns nil unless exactly one matches.
+func nodeOf(m *machine.Machine, nodes []kube.Node) *kube.Node {
+	if m.Inspected {
+		return m.Node(nodes)
+	}
+	if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !operation.IsNodeOf(n, m.Entry) }); len(own) == 1 {
+		return &own[0]
+	}
+	return nil
+}
+
+// hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the Node's address.
+func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries []*config.Host) *machine.Machine {
+	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.Host) bool { return !operation.IsNodeOf(n, h) })
+	for _, candidates := range [][]*config.Host{likely, entries} {
+		for _, m := range inspect(ctx, op, candidates) {
+			if nodeOf(m, []kube.Node{n}) != nil {
+				return m
+			}
+		}
+	}
+	address := n.Name
+	if len(n.Addresses) > 0 {
+		address = n.Addresses[0].String()
+	}
+	m := &machine.Machine{Entry: &config.Host{Role: config.RoleWorker, Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
+	if flags := op.Options.Discovery; flags != nil {
+		m.Entry.DataDir = flags.DataDir
+	}
+	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Remote, error) {
+		return op.ControlPlane.ConnectUnlisted(ctx, m.Entry)
+	}, func(ctx context.Context) error {
+		if m.Node([]kube.Node{n}) == nil {
+			return fmt.Errorf("this address now belongs to another host, %s", m.Name())
+		}
+		return m.InspectWorker(ctx)
+	})
+	return m
+}
+
+func (w *worker) name() string {
+	if w.node == nil {
+		return w.Name
+	}
+	return w.node.Name
+}
+
+// hosts returns the worker's host, or nothing if it's unreachable.
+func (w *worker) hosts() []*machine.Machine {
+	if !w.host.Inspected {
+		return nil
+	}
+	return []*machine.Machine{w.host}
+}
+
+// responds reports whether the kubelet is known to run.
+func (w *worker) responds() bool { return w.node != nil && (w.node.Ready || w.node.NoNetwork) }
+
+// check returns the reasons against the removal.
+func (w *worker) check(ctx context.Context, cp *controlplane.ControlPlane) []error {
+	problems := operation.CheckWorkers(cp, w.hosts())
+	switch m := w.host; {
+	case !m.Inspected && w.responds() && !w.AllowUnreachable:
+		problems = append(problems, fmt.Errorf("%w: its Node is ready, but k0s can't be stopped: restore SSH access, or use --allow-unreachable", m.Problem))
+	case m.Inspected && m.Facts.EtcdData:
+		problems = append(problems, m.At(errors.New("it has the data of an etcd member: correct the host's role in the cluster file")))
+	case m.Inspected && m.New && m.Active() && w.responds():
+		problems = append(problems, m.At(fmt.Errorf("k0s is running, but its data isn't in %s: set dataDir or --data-dir", m.Entry.DataDirOrDefault())))
+	}
+	if w.skipDrain() == "" {
+		_, err := w.drain("", cp).Detail(ctx)
+		problems = append(problems, machine.Problems(err)...)
+	}
+	if w.entry != nil && w.EditFile {
+		if _, _, err := w.editedFile(cp.File.Name, w.entry); err != nil {
+			problems = append(problems, fmt.Errorf("%w, and use --edit-file=false", err))
+		}
+	}
+	return problems
+}
+
+// skipDrain returns the reason why the Node isn't drained, or an empty string.
+func (w *worker) skipDrain() string {
+	switch {
+	case w.node == nil:
+		return "it has no Node"
+	case w.SkipDrain:
+		return "disabled by --skip-drain"
+	case !w.responds() || w.host.Inspected && !w.host.Active():
+		return "its kubelet doesn't respond and can't stop pods"
+	}
+	return ""
+}
+
+func (w *worker) drain(title string, cp *controlplane.ControlPlane) step.Step {
+	return controlplane.DrainNode(title, cp, w.name(), w.Drain).SkipIf(w.skipDrain)
+}
+
+// stop stops and disables k0s. Otherwise, the kubelet would create its Node again.
+func (w *worker) stop(title string) step.Step {
+	return step.Step{ID: "stop-worker", Title: title, Run: func(ctx context.Context) error {
+		service := w.host.Conn.Service(k0s.WorkerService)
+		return w.host.At(errors.Join(service.Stop(ctx), service.Disable(ctx)))
+	}}.SkipIf(func() string {
+		if !w.host.Inspected || !w.host.Installed() {
+			return "the host is unreachable, or k0s isn't installed"
+		}
+		return ""
+	})
+}
+
+func (w *worker) deleteNode(title string, cp *controlplane.ControlPlane) step.Step {
+	return step.Step{ID: "delete-objects", Title: title, Run: func(ctx context.Context) error {
+		k, err := cp.API(ctx)
+		if err != nil {
+			return err
+		}
+		return k.DeleteNode(ctx, w.node.Name)
+	}}.SkipIf(func() string {
+		if w.node == nil {
+			return "it has no Node"
+		}
+		return ""
+	})
+}

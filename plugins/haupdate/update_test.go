@@ -1,0 +1,87 @@
+package haupdate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+)
+
+func newWorker(name string) *drift.Update {
+	return &drift.Update{
+		Machine: &machine.Machine{Entry: &config.Host{Role: config.RoleWorker}, Facts: &host.Facts{Hostname: name}},
+		Service: k0s.Service{Version: "v1.35.6+k0s.0", Args: []string{"k0s", "worker"}}, Changes: make([]drift.Change, 1),
+	}
+}
+
+func TestCheckChanges(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*drift.Update)
+		refused string
+	}{
+		"next minor version":    {func(u *drift.Update) { u.Upgrade = "v1.36.3+k0s.2" }, ""},
+		"skipped minor version": {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, "v1.36"},
+		"downgrade":             {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
+		"upgrade taken back":    {func(u *drift.Update) { u.Upgrade, u.Service.Interrupted = "v1.35.5+k0s.0", true }, ""},
+		"pod network":           {func(u *drift.Update) { u.Fields = []config.Change{{Path: "spec.network.podCIDR"}} }, "podCIDR"},
+		"kubelet's directory":   {func(u *drift.Update) { u.Install.KubeletRootDir = "/data" }, "kubeletRootDir"},
+		"name of the Node":      {func(u *drift.Update) { u.Entry.Hostname = "other" }, "renamed"},
+		"role":                  {func(u *drift.Update) { u.Service.Args = []string{"--enable-worker=true"} }, "role"},
+	} {
+		u := newWorker("w1")
+		c.change(u)
+		if err := checkChanges(u); (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestInBatches(t *testing.T) {
+	for name, c := range map[string]struct {
+		workers         int
+		skipped, broken string
+		want            []int // sizes of the batches
+	}{
+		"few workers":               {3, "", "", []int{1, 1, 1}},
+		"many workers":              {200, "", "", []int{1, 20, 20, 20, 20, 20, 20, 20, 20, 20, 19}},
+		"wrong setting":             {200, "", "w0", []int{1}},
+		"it only fails later":       {200, "", "w5", []int{1, 20}},
+		"the first one isn't tried": {200, "w0", "w1", []int{1, 1}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var workers []*drift.Update
+			for i := range c.workers {
+				workers = append(workers, newWorker(fmt.Sprint("w", i)))
+			}
+			var mu sync.Mutex
+			sizes, start := make([]int, c.workers), time.Now()
+			err := inBatches(t.Context(), workers, func(_ context.Context, u *drift.Update) error {
+				mu.Lock()
+				sizes[time.Since(start)/time.Second]++
+				mu.Unlock()
+				time.Sleep(time.Second)
+				switch u.Name() {
+				case c.skipped:
+					u.Failure = machinetest.ErrBroken
+				case c.broken:
+					return machinetest.ErrBroken
+				}
+				return nil
+			})
+			if sizes = slices.DeleteFunc(sizes, func(n int) bool { return n == 0 }); !slices.Equal(sizes, c.want) || (err == nil) != (c.broken == "") {
+				t.Errorf("%s: got %v, %v", name, sizes, err)
+			}
+		})
+	}
+}

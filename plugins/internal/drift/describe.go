@@ -1,0 +1,76 @@
+package drift
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+)
+
+// Change is a setting that differs from the cluster file.
+type Change struct {
+	Where string // such as "k0s.yaml"
+	Text  string // such as "+ spec.api.extraArgs.event-ttl: 2h"
+}
+
+// changesOf returns a change for each text.
+func changesOf[T any](where string, texts []T) []Change {
+	changes := make([]Change, len(texts))
+	for i, text := range texts {
+		changes[i] = Change{where, fmt.Sprint(text)}
+	}
+	return changes
+}
+
+// Groups combines the hosts that change in the same way. It leaves out those that don't change.
+func Groups(updates []*Update) [][]*Update {
+	var groups [][]*Update
+	for _, u := range Changed(updates) {
+		if i := slices.IndexFunc(groups, func(g []*Update) bool { return slices.Equal(g[0].Changes, u.Changes) }); i >= 0 {
+			groups[i] = append(groups[i], u)
+		} else {
+			groups = append(groups, []*Update{u})
+		}
+	}
+	return groups
+}
+
+// Names lists the hosts for a message.
+func Names(updates []*Update) string {
+	names := make([]string, len(updates))
+	for i, u := range updates {
+		names[i] = u.Name()
+	}
+	return cli.List(names)
+}
+
+// Table returns a heading, followed by one line for each change.
+func Table(heading string, changes []Change) string {
+	width, previous := 0, ""
+	for _, c := range changes {
+		width = max(width, len(c.Where))
+	}
+	lines := []string{heading}
+	for _, c := range changes {
+		where := c.Where
+		if where == previous {
+			where = ""
+		}
+		previous = c.Where
+		lines = append(lines, fmt.Sprintf("  %-*s  %s", width, where, c.Text))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// String lists all changes. It's empty if there are none.
+func (d *Drift) String() string {
+	var tables []string
+	if len(d.Dynamic.Changes) > 0 {
+		tables = append(tables, Table("Changes in the cluster:", d.Dynamic.Changes))
+	}
+	for _, g := range Groups(d.Hosts()) {
+		tables = append(tables, Table("Changes on "+Names(g)+":", g[0].Changes))
+	}
+	return strings.Join(tables, "\n")
+}

@@ -1,0 +1,182 @@
+// Package drift compares running hosts with the cluster file. ha-status and ha-init report the differences, and ha-update removes them.
+package drift
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Drift is the result of a comparison.
+type Drift struct {
+	Controllers, Workers []*Update // all that could be compared, even if they don't change
+	Dynamic              Dynamic
+}
+
+// Hosts returns the controllers and the workers.
+func (d *Drift) Hosts() []*Update { return slices.Concat(d.Controllers, d.Workers) }
+
+// Dynamic is what has to change in the ClusterConfig object, if k0s's dynamic configuration is enabled.
+type Dynamic struct {
+	Object  config.Object // with the new settings
+	Fields  []config.Change
+	Changes []Change // for people
+}
+
+// Update is what has to change on a host.
+type Update struct {
+	*machine.Machine
+	Service k0s.Service // how k0s runs now; its Version is always set
+	Install k0s.Install // how it should run
+	Upgrade string      // the new version or local binary; empty if k0s stays the same
+	Files   []machine.Copy
+	Changes []Change // for people; empty if nothing has to change
+
+	Controller *controlplane.Controller // nil for a worker
+	Config     config.Object            // a controller's new k0s.yaml
+	Fields     []config.Change          // that differ in it
+}
+
+// Changed returns the hosts on which something has to change.
+func Changed(updates []*Update) []*Update {
+	return slices.DeleteFunc(slices.Clone(updates), func(u *Update) bool { return len(u.Changes) == 0 })
+}
+
+// Compare compares the controllers and workers that have joined the cluster with the cluster file. It changes nothing. If there's an error,
+// the result contains the other hosts.
+func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) (*Drift, error) {
+	d := &Drift{}
+	for _, m := range cp.Controllers {
+		if !m.New {
+			d.Controllers = append(d.Controllers, &Update{
+				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags(m)...), Controller: m, Config: cp.DesiredConfig(m),
+			})
+		}
+	}
+	for _, m := range workers {
+		if !m.New {
+			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation("")})
+		}
+	}
+	var local machine.Samples
+	var compared sync.Map
+	err := machine.Each(ctx, d.Hosts(), parallel, func(ctx context.Context, u *Update) error {
+		err := u.compare(ctx, &local, cp.File.Cluster.K0s.Version)
+		if err == nil {
+			compared.Store(u, true)
+		}
+		return err
+	})
+	failed := func(u *Update) bool { _, found := compared.Load(u); return !found }
+	d.Controllers, d.Workers = slices.DeleteFunc(d.Controllers, failed), slices.DeleteFunc(d.Workers, failed)
+	return d, errors.Join(err, d.compareDynamic(ctx))
+}
+
+func (u *Update) compare(ctx context.Context, local *machine.Samples, version string) (err error) {
+	if u.Service, err = u.K0s.Service(ctx, u.ServiceName()); err != nil {
+		return err
+	}
+	u.Service.Version = cmp.Or(u.Service.Version, u.Facts.K0sVersion)
+	if u.Upgrade, err = u.Machine.Upgrade(ctx, local, u.Service.Version, version); err != nil {
+		return err
+	}
+	if u.Files, err = u.ChangedFiles(ctx, local); err != nil {
+		return err
+	}
+	if u.Controller != nil {
+		if u.Fields, err = u.compareConfig(ctx, u.Config, u.Controller.Config); err != nil {
+			return err
+		}
+	}
+	if u.dynamic() {
+		u.Fields = slices.DeleteFunc(u.Fields, func(c config.Change) bool { return !config.IsPerHost(c.Path) })
+	}
+	u.Changes = u.describe()
+	return nil
+}
+
+// Ignore drops fields of k0s.yaml from the update, because they change in another way.
+func (u *Update) Ignore(fields []config.Change) {
+	u.Fields = slices.DeleteFunc(u.Fields, func(c config.Change) bool {
+		return slices.ContainsFunc(fields, func(other config.Change) bool { return other.Path == c.Path })
+	})
+	u.Changes = u.describe()
+}
+
+func (u *Update) describe() []Change {
+	changes := changesOf("k0s.yaml", u.Fields)
+	if u.Upgrade != "" {
+		changes = append(changes, Change{"k0s", u.Service.Version + " → " + u.Upgrade})
+	}
+	if u.Service.Interrupted {
+		changes = append(changes, Change{"k0s", "finish an update that has started"})
+	}
+	if len(u.Service.Args) > 0 {
+		changes = append(changes, changesOf("flags", u.Install.Changes(u.Service.Args))...)
+	}
+	return slices.Concat(changes, changesOf("environment", u.Install.EnvironmentChanges(u.Service.Environment)),
+		changesOf("files", machine.Paths(u.Files)))
+}
+
+// dynamic reports whether k0s's dynamic configuration is enabled on the host, and stays so.
+func (u *Update) dynamic() bool {
+	enabled := func(args []string) bool { return (&k0s.Status{Args: args}).DynamicConfig() }
+	return enabled(u.Install.Flags) && (len(u.Service.Args) == 0 || enabled(u.Service.Args))
+}
+
+// compareConfig only asks k0s for its defaults if they matter, because that's slow.
+func (u *Update) compareConfig(ctx context.Context, desired, running config.Object) ([]config.Change, error) {
+	if len(desired.Changes(running, nil)) == 0 {
+		return nil, nil
+	}
+	text, err := u.K0s.DefaultConfig(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defaults, err := config.ParseObject(text)
+	if err != nil {
+		return nil, fmt.Errorf("reading k0s's default configuration: %w", err)
+	}
+	return desired.Changes(running, defaults), nil
+}
+
+// compareDynamic reads the ClusterConfig object through the first controller that responds.
+func (d *Drift) compareDynamic(ctx context.Context) (err error) {
+	if slices.ContainsFunc(d.Controllers, func(u *Update) bool { return !u.dynamic() }) {
+		return nil
+	}
+	for _, u := range d.Controllers {
+		if d.Dynamic, err = u.compareObject(ctx); err == nil {
+			break
+		}
+	}
+	return err
+}
+
+func (u *Update) compareObject(ctx context.Context) (d Dynamic, err error) {
+	k, err := u.Controller.ConnectAPI(ctx)
+	if err != nil {
+		return d, err
+	}
+	defer k.Close()
+	live, applied, err := k.ClusterConfig(ctx)
+	if err != nil {
+		return d, err
+	}
+	previous := u.Controller.Config // k0s has created the object from it
+	if parsed, err := config.ParseObject([]byte(applied)); applied != "" && err == nil {
+		previous = parsed
+	}
+	d.Object = u.Config.AppliedTo(live, previous)
+	d.Fields, err = u.compareConfig(ctx, d.Object, live)
+	d.Changes = changesOf("ClusterConfig", d.Fields)
+	return d, err
+}

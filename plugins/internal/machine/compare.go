@@ -1,0 +1,183 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"unicode/utf8"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+)
+
+// sampleSize is how many bytes at each end of a file are compared, in addition to its size. Reading k0s and image bundles completely would
+// take seconds on each host. Both have checksums of their content at one of their ends.
+const sampleSize = 4 << 20
+
+// Samples remembers the fingerprints of local files, because many hosts get the same ones. It's safe for concurrent use.
+type Samples struct{ known sync.Map }
+
+func (s *Samples) of(path string) (string, error) {
+	if known, found := s.known.Load(path); found {
+		return fmt.Sprint(known), nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return "", err
+	}
+	sum, err := fingerprint(f, info.Size())
+	if err == nil {
+		s.known.Store(path, sum)
+	}
+	return sum, err
+}
+
+// fingerprint does the same as fingerprintScript.
+func fingerprint(content io.ReaderAt, size int64) (string, error) {
+	sum, n := sha256.New(), min(size, sampleSize)
+	_, err := io.Copy(sum, io.MultiReader(io.NewSectionReader(content, 0, n), io.NewSectionReader(content, size-n, n)))
+	return fmt.Sprintf("%d:%x", size, sum.Sum(nil)), err
+}
+
+// fingerprintScript prints one line for each argument, with the fields of fileState.
+const fingerprintScript = `for file; do
+	if [ -f "$file" ]; then
+		echo "$(stat -L -c '%a %U %u %G %g %s' "$file"):$({ head -c "$n" "$file" && tail -c "$n" "$file"; } | sha256sum)"
+	else
+		echo 0 - - - - missing
+	fi
+done`
+
+// fileState is a file on a host.
+type fileState struct {
+	mode                  fs.FileMode
+	user, uid, group, gid string
+	fingerprint           string
+}
+
+func (m *Machine) fileStates(ctx context.Context, paths ...string) ([]fileState, error) {
+	if len(paths) == 0 {
+		return nil, nil
+	}
+	out, err := m.Conn.Output(ctx, fmt.Sprintf("n=%d\nset -- %s\n%s", sampleSize, shell.Join(paths), fingerprintScript), nil)
+	states := make([]fileState, len(paths))
+	for i := 0; i < len(states) && err == nil; i++ {
+		s := &states[i]
+		_, err = fmt.Sscanf(out, "%o %s %s %s %s %s", &s.mode, &s.user, &s.uid, &s.group, &s.gid, &s.fingerprint)
+		_, out, _ = strings.Cut(out, "\n")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("comparing files: %w", err)
+	}
+	return states, nil
+}
+
+// Copy is a single file that an entry in a host's files asks for.
+type Copy struct {
+	Path  string             // on the host
+	Entry *config.UploadFile // only for this file
+
+	fingerprint string // empty for a URL
+}
+
+func (c Copy) matches(s fileState) bool {
+	return s.fingerprint != "missing" && cmp.Or(c.fingerprint, s.fingerprint) == s.fingerprint &&
+		modeOf(c.Entry, s.mode.Perm()) == s.mode.Perm() &&
+		slices.Contains([]string{"", s.user, s.uid}, c.Entry.User) && slices.Contains([]string{"", s.group, s.gid}, c.Entry.Group)
+}
+
+// copies returns the files of an entry.
+func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
+	switch {
+	case f.Data != "":
+		sum, err := fingerprint(strings.NewReader(f.Data), int64(len(f.Data)))
+		return []Copy{{destination(f, f.Name), f, sum}}, err
+	case f.IsURL():
+		return []Copy{{Path: downloaded(f), Entry: f}}, nil
+	}
+	list, err := placements(f)
+	var all []Copy
+	for _, p := range list {
+		sum, err := s.of(p.from)
+		if err != nil {
+			return nil, fmt.Errorf("file %q: %w", f.Name, err)
+		}
+		single := *f
+		single.Source, single.Dst = p.from, p.to
+		all = append(all, Copy{p.to, &single, sum})
+	}
+	return all, err
+}
+
+// ChangedFiles returns the files whose content, mode or owner differs from the cluster file. The content of a URL isn't compared.
+func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, error) {
+	var all, changed []Copy
+	for _, f := range m.Entry.Files {
+		copies, err := local.copies(f)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, copies...)
+	}
+	states, err := m.fileStates(ctx, Paths(all)...)
+	for i, s := range states {
+		if !all[i].matches(s) {
+			changed = append(changed, all[i])
+		}
+	}
+	return changed, err
+}
+
+// Paths returns the paths of the files on the host.
+func Paths(files []Copy) []string {
+	paths := make([]string, len(files))
+	for i, f := range files {
+		paths[i] = f.Path
+	}
+	return paths
+}
+
+// maxDiffSize is the size in bytes above which Diff doesn't show a file.
+const maxDiffSize = 64 << 10
+
+// mayBeSecret matches words in a file or its name that suggest a secret, URLs with credentials, and text that looks like a key.
+var mayBeSecret = regexp.MustCompile(`(?i)secret|passw|token|credential|key|auth|//[^/\s]+@|[a-z0-9+]{32}`)
+
+// Diff returns the changes to a file's content. It only shows small text files that every user can read, and that seem to have no secrets.
+func (m *Machine) Diff(ctx context.Context, c Copy) (string, error) {
+	hidden := c.Path + ": not shown, because it's large or may contain secrets"
+	after, mode := []byte(c.Entry.Data), modeOf(c.Entry, 0o644)
+	if c.Entry.Data == "" {
+		info, err := os.Stat(c.Entry.Source) // it fails for a URL
+		if err != nil || info.Size() > maxDiffSize {
+			return hidden, nil
+		}
+		if after, err = os.ReadFile(c.Entry.Source); err != nil {
+			return "", err
+		}
+		mode = modeOf(c.Entry, info.Mode())
+	}
+	before, err := m.Conn.ReadFile(ctx, c.Path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	if all := slices.Concat([]byte(c.Path), before, after); mode&0o004 == 0 || len(before) > maxDiffSize || !utf8.Valid(all) || mayBeSecret.Match(all) {
+		return hidden, nil
+	}
+	return cmp.Or(haproxy.Diff(c.Path, before, after), c.Path+": only its mode or owner changes"), nil
+}

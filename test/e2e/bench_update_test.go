@@ -1,0 +1,124 @@
+//go:build e2e && bench
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"crypto/ed25519"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/crypto/ssh"
+
+	"github.com/kubectl-ha/kubectl-ha/test/lab"
+)
+
+// TestBenchUpdate measures ha-update on three controllers under load. It repeats each change until clients have sent enough requests.
+func TestBenchUpdate(t *testing.T) {
+	s := newSite(t, "guide")
+	s.write(clusterFile{members: controller(guide...)})
+	s.mustInit()
+	s.checkUpdated()
+	var table strings.Builder
+	measure := func(name string, requests, code int, change func(round int)) {
+		var sent, failed int
+		var took []time.Duration
+		for round := 1; round == 1 || sent < requests; round++ {
+			change(round)
+			report := s.underLoad(func() { took = append(took, s.update(code).took.Round(100*time.Millisecond)) })
+			sent, failed = sent+report.Requests, failed+len(report.Failures)
+		}
+		fmt.Fprintf(&table, "\n%-16s %d of %d requests failed; took %v", name, failed, sent, took)
+	}
+	defer func() { t.Log(table.String()) }()
+	measure("nothing", 300, 0, func(int) {})
+	measure("a typo", 0, 3, func(int) { s.writeAPIArguments("event-tttl: 2h") })
+	measure("a missing file", 10_000, 1, func(int) { s.writeAPIArguments("audit-policy-file: /missing.yaml") })
+	measure("a flag", 20_000, 0, func(round int) { s.writeAPIArguments(fmt.Sprintf("event-ttl: %dh", round)) })
+	current := k0sExecutable
+	measure("another k0s", 20_000, 0, func(int) {
+		next := s.otherK0s(current)
+		s.editFile(current, next)
+		current = next
+	})
+}
+
+// TestBenchUpdateWorkers measures a dry run with 200 workers. They're simulated: SSH servers in this process repeat the responses of one real
+// worker.
+func TestBenchUpdateWorkers(t *testing.T) {
+	const workers = 200
+	s := newSite(t, guide[0], "worker-1", loadBalancer)
+	s.write(clusterFile{members: append(controller(guide[0]), worker("worker-1")...)})
+	s.mustInit()
+	_, key, err := ed25519.GenerateKey(nil)
+	s.must(err)
+	signer, err := ssh.NewSignerFromKey(key)
+	s.must(err)
+	r := &replay{host: s.host("worker-1"), config: &ssh.ServerConfig{NoClientAuth: true}}
+	r.config.AddHostKey(signer)
+	var entries strings.Builder
+	for i := range workers {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		s.must(err)
+		defer listener.Close()
+		go r.serve(t.Context(), listener, fmt.Sprint("simulated-", i))
+		fmt.Fprintf(&entries, "    - {role: worker, environment: {A: b}, k0sBinaryPath: %s, ssh: {address: 127.0.0.1, port: %d, keyPath: %s, hostKey: %s}}\n",
+			k0sExecutable, listener.Addr().(*net.TCPAddr).Port, s.KeyPath(), bytes.TrimSpace(ssh.MarshalAuthorizedKey(signer.PublicKey())))
+	}
+	s.editFile("  k0s:\n", entries.String()+"  k0s:\n")
+	result := s.update(0, "--dry-run")
+	s.says(result, fmt.Sprintf("and %d more", workers-9))
+	t.Logf("a dry run with %d workers took %s and %d MB", workers, result.took.Round(100*time.Millisecond), result.maxRSS/1e6)
+}
+
+// replay runs each command once on a real host, and then repeats its output.
+type replay struct {
+	host    *lab.Host
+	config  *ssh.ServerConfig
+	outputs sync.Map
+}
+
+// serve accepts one connection, as the host with this name.
+func (r *replay) serve(ctx context.Context, listener net.Listener, name string) {
+	conn, err := listener.Accept()
+	if err != nil {
+		return
+	}
+	defer conn.Close()
+	_, channels, requests, err := ssh.NewServerConn(conn, r.config)
+	if err != nil {
+		return
+	}
+	go ssh.DiscardRequests(requests)
+	for c := range channels {
+		if channel, requests, err := c.Accept(); err == nil {
+			go r.respond(ctx, channel, <-requests, name)
+		}
+	}
+}
+
+func (r *replay) respond(ctx context.Context, channel ssh.Channel, request *ssh.Request, name string) {
+	const latency = 100 * time.Millisecond // of the network and the command
+	defer channel.Close()
+	var payload struct{ Command string }
+	ssh.Unmarshal(request.Payload, &payload)
+	request.Reply(true, nil)
+	stdin, _ := io.ReadAll(channel)
+	run, _ := r.outputs.LoadOrStore(payload.Command+string(stdin), sync.OnceValues(func() (string, error) {
+		return r.host.Exec(ctx, payload.Command, bytes.NewReader(stdin))
+	}))
+	out, err := run.(func() (string, error))()
+	time.Sleep(latency)
+	fmt.Fprintln(channel, strings.ReplaceAll(out, r.host.Name(), name))
+	var exit struct{ Status uint32 }
+	if err != nil {
+		exit.Status = 1
+	}
+	channel.SendRequest("exit-status", false, ssh.Marshal(exit))
+}

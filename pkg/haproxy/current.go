@@ -40,7 +40,17 @@ func (b *Balancer) Current(ctx context.Context) (*Current, error) {
 	if err := b.locate(ctx); err != nil {
 		return nil, err
 	}
-	cur := &Current{Path: b.config, Others: b.others}
+	return b.read(ctx, b.config, b.others)
+}
+
+// Status is a faster Current for reports. It doesn't resolve symbolic links or ask systemd for HAProxy's other files, so don't make
+// a plan from its result.
+func (b *Balancer) Status(ctx context.Context) (*Current, error) {
+	return b.read(ctx, b.spec.ConfigPath, Others{})
+}
+
+func (b *Balancer) read(ctx context.Context, path string, others Others) (*Current, error) {
+	cur := &Current{Path: path, Others: others}
 	var err error
 	if cur.Config, err = b.machine.ReadFile(ctx, cur.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err

@@ -71,7 +71,7 @@ func (h *Helper) Answer(ctx context.Context, in io.Reader, out io.Writer) error 
 		response, err = h.change(ctx, request.Apply)
 	default:
 		var current *haproxy.Current
-		if current, err = h.balancer.Current(ctx); err == nil {
+		if current, err = h.balancer.Status(ctx); err == nil {
 			response.Report = h.report(current)
 		}
 	}

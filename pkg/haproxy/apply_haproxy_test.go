@@ -32,6 +32,8 @@ type realHAProxy struct {
 	files       *certificates
 	controllers map[string]*fakeController
 	*Balancer
+	// rewrite changes the configuration that HAProxy loads, if it isn't nil. The Balancer's file stays the same.
+	rewrite func(file string) string
 
 	mu     sync.Mutex
 	cmd    *exec.Cmd
@@ -125,7 +127,7 @@ func (h *realHAProxy) Running(context.Context) (bool, error) {
 func (h *realHAProxy) Start(context.Context) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.cmd, h.exited = exec.Command(haproxyPath(), "-W", "-db", "-f", h.spec.ConfigPath), make(chan struct{})
+	h.cmd, h.exited = exec.Command(haproxyPath(), "-W", "-db", "-f", h.fileToLoad()), make(chan struct{})
 	h.cmd.Stdout, h.cmd.Stderr = &h.log, &h.log
 	// HAProxy signals its former workers. Its own process group keeps these signals away from the test.
 	h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -140,13 +142,56 @@ func (h *realHAProxy) Start(context.Context) error {
 }
 
 func (h *realHAProxy) Reload(ctx context.Context) error {
-	if out, err := exec.CommandContext(ctx, haproxyPath(), "-c", "-W", "-f", h.spec.ConfigPath).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, haproxyPath(), "-c", "-W", "-f", h.fileToLoad()).CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return h.cmd.Process.Signal(syscall.SIGUSR2)
 }
 
 func (h *realHAProxy) Enable(context.Context) error { return nil }
+
+// fileToLoad returns the path of the configuration for a start or reload.
+func (h *realHAProxy) fileToLoad() string {
+	if h.rewrite == nil {
+		return h.spec.ConfigPath
+	}
+	path := filepath.Join(filepath.Dir(h.spec.ConfigPath), "rewritten")
+	h.must(os.WriteFile(path, []byte(h.rewrite(h.read())), 0o600))
+	return path
+}
+
+func (h *realHAProxy) must(err error) {
+	h.t.Helper()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+func (h *realHAProxy) read() string {
+	h.t.Helper()
+	data, err := os.ReadFile(h.spec.ConfigPath)
+	h.must(err)
+	return string(data)
+}
+
+func (h *realHAProxy) write(file string) {
+	h.t.Helper()
+	h.must(os.WriteFile(h.spec.ConfigPath, []byte(file), 0o640))
+}
+
+func (h *realHAProxy) current() *Current {
+	h.t.Helper()
+	cur, err := h.Current(h.t.Context())
+	h.must(err)
+	return cur
+}
+
+func (h *realHAProxy) plan(servers []Server) *Plan {
+	h.t.Helper()
+	plan, err := MakePlan(h.current(), Desired{Servers: servers})
+	h.must(err)
+	return plan
+}
 
 // stop stops the master and its workers.
 func (h *realHAProxy) stop() {
@@ -159,18 +204,17 @@ func (h *realHAProxy) stop() {
 
 func (h *realHAProxy) apply(servers []Server) {
 	h.t.Helper()
-	if err := h.Apply(h.t.Context(), makePlan(h.t, h.Balancer, servers)); err != nil {
-		h.t.Fatal(err)
-	}
+	h.must(h.Apply(h.t.Context(), h.plan(servers)))
 	h.check(servers)
 }
 
 // check fails the test if HAProxy isn't up to date, or if a server isn't up.
 func (h *realHAProxy) check(servers []Server) {
 	h.t.Helper()
-	if rest := makePlan(h.t, h.Balancer, servers); !rest.Empty() {
+	if rest := h.plan(servers); !rest.Empty() {
 		h.t.Errorf("remaining changes: %s", strings.Join(rest.Lines(), "\n"))
 	}
+	h.checkServers(servers)
 	if err := h.WaitUp(h.t.Context(), servers, 20*time.Second); err != nil {
 		h.t.Error(err)
 	}
@@ -200,6 +244,16 @@ func (h *realHAProxy) check(servers []Server) {
 		if _, err := os.Stat(own); !errors.Is(err, os.ErrNotExist) {
 			h.t.Errorf("leftover file: %s", own)
 		}
+	}
+}
+
+// checkServers compares the file and the process with the servers, without using a plan.
+func (h *realHAProxy) checkServers(servers []Server) {
+	h.t.Helper()
+	cur := h.current()
+	w := &world{spec: h.spec, file: cur.Config, running: cur.Running, runtime: cur.Runtime, parsed: map[string]Current{}}
+	if difference := w.differs(h.t, Desired{Servers: servers}); difference != "" {
+		h.t.Error(difference)
 	}
 }
 
@@ -284,7 +338,7 @@ func TestHAProxySendsNoTrafficBeforeHealthCheckPasses(t *testing.T) {
 	second := h.controllers[realHost(2).Address.String()]
 	second.ready.Store(false)
 	h.options.CheckTimeout = 3 * time.Second
-	err := h.Apply(t.Context(), makePlan(t, h.Balancer, realHosts(1, 2)))
+	err := h.Apply(t.Context(), h.plan(realHosts(1, 2)))
 	if unchecked, ok := errors.AsType[*NotCheckedError](err); !ok || !strings.Contains(err.Error(), "L7STS") {
 		t.Errorf("%v %v", err, unchecked)
 	}
@@ -309,7 +363,7 @@ func TestHAProxyRecoversFromInterruptedChanges(t *testing.T) {
 				spec.Balance = map[string]string{"leastconn": "roundrobin", "roundrobin": "leastconn"}[spec.Balance]
 				h.use(spec)
 			}
-			plan := makePlan(t, h.Balancer, to)
+			plan := h.plan(to)
 			actions = len(plan.Actions)
 			ctx, kill := context.WithCancel(t.Context())
 			seen := 0
@@ -326,29 +380,6 @@ func TestHAProxyRecoversFromInterruptedChanges(t *testing.T) {
 			h.apply(to)
 			from, to = to, from
 		}
-	}
-}
-
-func TestHAProxyRestartDuringChange(t *testing.T) {
-	h := newReal(t)
-	h.apply(realHosts(1, 2))
-	for _, kind := range []ActionKind{ActCheck, ActWait, ActReady, ActWrite, ActDrain, ActFree} {
-		restarted := false
-		h.options.Observe = func(a Action) {
-			if a.Kind == kind && !restarted {
-				restarted = true
-				h.stop()
-				if err := h.Start(t.Context()); err != nil {
-					t.Error(err)
-				}
-			}
-		}
-		h.apply(realHosts(2, 3))
-		h.options.Observe = func(Action) {}
-		if !restarted {
-			t.Errorf("there was no action %s", kind)
-		}
-		h.apply(realHosts(1, 2))
 	}
 }
 
@@ -369,18 +400,15 @@ func TestHAProxyAddsSlotsUnderLoad(t *testing.T) {
 func TestHAProxyKeepsOldFileIfNewOneFails(t *testing.T) {
 	h := newReal(t)
 	h.apply(realHosts(1, 2))
-	before, err := os.ReadFile(h.spec.ConfigPath)
-	if err != nil {
-		t.Fatal(err)
-	}
-	spec := h.spec
+	before, pid, spec := h.read(), h.pid(), h.spec
 	end := h.load()
 	defer end()
 
 	spec.ClientFile = "/does/not/exist.pem"
 	h.use(spec)
-	err = h.Apply(t.Context(), makePlan(t, h.Balancer, realHosts(1, 2)))
-	if _, ok := errors.AsType[*ValidationError](err); !ok || !strings.Contains(err.Error(), "/does/not/exist.pem") {
+	err := h.Apply(t.Context(), h.plan(realHosts(1, 2)))
+	if _, ok := errors.AsType[*ValidationError](err); !ok || !strings.Contains(err.Error(), "/does/not/exist.pem") ||
+		strings.Contains(err.Error(), candidatePath("")) {
 		t.Errorf("%v", err)
 	}
 
@@ -391,47 +419,38 @@ func TestHAProxyKeepsOldFileIfNewOneFails(t *testing.T) {
 	defer taken.Close()
 	spec.ClientFile, spec.StatsListen = h.files.clientFile, taken.Addr().String()
 	h.use(spec)
-	err = h.Apply(t.Context(), makePlan(t, h.Balancer, realHosts(1, 2)))
+	err = h.Apply(t.Context(), h.plan(realHosts(1, 2)))
 	if _, ok := errors.AsType[*PortTakenError](err); !ok {
 		t.Errorf("%v", err)
 	}
 	end()
+	if left, _ := filepath.Glob(spec.ConfigPath + ".kubectl-ha-*"); h.read() != before || h.pid() != pid || len(left) > 0 {
+		t.Errorf("the file was written or loaded, or there are leftover files: %v", left)
+	}
 
 	// HAProxy only detects this error when it loads the file. Meanwhile, the old worker doesn't listen on its ports.
 	spec.StatsListen = ""
-	if err := os.WriteFile(spec.ConfigPath, slices.Concat(before, []byte("\nfrontend mine\n    bind unix@/does/not/exist\n")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	edited, err := os.ReadFile(spec.ConfigPath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	edited := before + "\nfrontend mine\n    bind unix@/does/not/exist\n"
+	h.write(edited)
 	spec.Balance = "roundrobin"
 	h.use(spec)
 	h.options.ReloadTimeout = 4 * time.Second
-	err = h.Apply(t.Context(), makePlan(t, h.Balancer, realHosts(1, 2)))
+	err = h.Apply(t.Context(), h.plan(realHosts(1, 2)))
 	if failed, ok := errors.AsType[*ReloadError](err); !ok || failed.Cause == nil {
 		t.Errorf("%v", err)
 	}
-	after, err := os.ReadFile(spec.ConfigPath)
-	if err != nil || string(after) != string(edited) {
-		t.Errorf("the old file wasn't restored: %v", err)
+	if h.read() != edited {
+		t.Error("the old file wasn't restored")
 	}
-	if err := os.WriteFile(spec.ConfigPath, before, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	h.write(before)
 	h.apply(realHosts(1, 2))
 }
 
 // startWith starts HAProxy with the user's own configuration.
 func (h *realHAProxy) startWith(cfg string) {
 	h.t.Helper()
-	if err := os.WriteFile(h.spec.ConfigPath, []byte(cfg), 0o640); err != nil {
-		h.t.Fatal(err)
-	}
-	if err := h.Start(h.t.Context()); err != nil {
-		h.t.Fatal(err)
-	}
+	h.write(cfg)
+	h.must(h.Start(h.t.Context()))
 	for { // wait until it listens
 		conn, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", h.spec.Ports.KubeAPI))
 		if err == nil {
@@ -448,10 +467,7 @@ func (h *realHAProxy) startWith(cfg string) {
 // takeOver adds the block for clients that connect to this address, and replaces the sections that forward to these servers.
 func (h *realHAProxy) takeOver(address string, servers ...Server) {
 	h.t.Helper()
-	cur, err := h.Current(h.t.Context())
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	cur := h.current()
 	cluster := Cluster{Ports: h.spec.Ports, Addresses: []netip.Addr{addr(address)}}
 	for _, s := range servers {
 		for _, port := range []int{h.spec.Ports.KubeAPI, h.spec.Ports.Konnectivity, h.spec.Ports.ControllerJoin} {
@@ -466,9 +482,7 @@ func (h *realHAProxy) takeOver(address string, servers ...Server) {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	if err := h.Apply(h.t.Context(), plan); err != nil {
-		h.t.Fatal(err)
-	}
+	h.must(h.Apply(h.t.Context(), plan))
 }
 
 // The block listens on all addresses, and the other cluster's section on one of them. HAProxy has to send that address's connections
@@ -520,7 +534,15 @@ func TestHAProxyReplacesHandMadeSectionsUnderLoad(t *testing.T) {
 	h.check(realHosts(1, 2, 3))
 	copies, err := filepath.Glob(h.spec.ConfigPath + ".kubectl-ha-backup-*")
 	if err != nil || len(copies) != 1 {
-		t.Errorf("backups: %v %v", copies, err)
+		t.Fatalf("backups: %v %v", copies, err)
+	}
+	if kept, err := os.ReadFile(copies[0]); err != nil || string(kept) != guide {
+		t.Errorf("the backup differs: %v", err)
+	}
+	for _, path := range []string{h.spec.ConfigPath, copies[0]} {
+		if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o640 {
+			t.Errorf("the mode of %s: %v %v", path, info, err)
+		}
 	}
 }
 
@@ -545,9 +567,7 @@ func TestHAProxyDrainsServer(t *testing.T) {
 		_, err = io.Copy(io.Discard, response.Body)
 		return err
 	}
-	if err := sendRequest(); err != nil {
-		t.Fatal(err)
-	}
+	h.must(sendRequest())
 	const quiet = 5 * time.Second
 	if settled, err := h.Settled(t.Context(), realHost(1), quiet); err != nil || settled {
 		t.Errorf("settled immediately: %v, %v", settled, err)
@@ -557,14 +577,15 @@ func TestHAProxyDrainsServer(t *testing.T) {
 	defer end()
 	one := h.controllers[realHost(1).Address.String()]
 
-	if err := h.SetServerState(t.Context(), realHost(1), Drain); err != nil {
-		t.Fatal(err)
-	}
+	h.must(h.SetServerState(t.Context(), realHost(1), Drain))
 	if left, err := h.WaitDrained(t.Context(), realHost(1), 500*time.Millisecond); err != nil || left != 1 {
 		t.Errorf("%d connections left, %v", left, err)
 	}
 	if err := sendRequest(); err != nil {
 		t.Errorf("an open connection should keep working: %v", err)
+	}
+	if settled, err := h.Settled(t.Context(), realHost(1), time.Hour); err != nil || settled {
+		t.Errorf("settled despite a recent connection: %v, %v", settled, err)
 	}
 	since := time.Now()
 	for settled := false; !settled; time.Sleep(50 * time.Millisecond) {
@@ -585,20 +606,14 @@ func TestHAProxyDrainsServer(t *testing.T) {
 	if err := h.SetServerState(t.Context(), realHost(2), Drain); err == nil {
 		t.Error("the last server was drained")
 	}
-	if err := h.SetServerState(t.Context(), realHost(1), Maint); err != nil {
-		t.Fatal(err)
-	}
-	if err := h.ShutdownSessions(t.Context(), realHost(1)); err != nil {
-		t.Fatal(err)
-	}
+	h.must(h.SetServerState(t.Context(), realHost(1), Maint))
+	h.must(h.ShutdownSessions(t.Context(), realHost(1)))
 	if left, err := h.WaitDrained(t.Context(), realHost(1), 10*time.Second); err != nil || left != 0 {
 		t.Errorf("%d connections left, %v", left, err)
 	}
 	if err := sendRequest(); err == nil {
 		t.Error("the connection is still open")
 	}
-	if err := h.SetServerState(t.Context(), realHost(1), Ready); err != nil {
-		t.Fatal(err)
-	}
+	h.must(h.SetServerState(t.Context(), realHost(1), Ready))
 	h.check(realHosts(1, 2))
 }

@@ -30,8 +30,6 @@ type Options struct {
 	CheckTimeout time.Duration
 	// ReloadTimeout is how long HAProxy can take to load a new file.
 	ReloadTimeout time.Duration
-	// Now returns the time for the names of backups.
-	Now func() time.Time
 	// Observe is called before each action, if it isn't nil.
 	Observe func(Action)
 }
@@ -53,9 +51,6 @@ func (o Options) withDefaults() Options {
 	setDuration(&o.Interval, 200*time.Millisecond)
 	setDuration(&o.CheckTimeout, 30*time.Second)
 	setDuration(&o.ReloadTimeout, 15*time.Second)
-	if o.Now == nil {
-		o.Now = time.Now
-	}
 	if o.Observe == nil {
 		o.Observe = func(Action) {}
 	}

@@ -94,7 +94,7 @@ func (b *Balancer) Backup(ctx context.Context) (string, error) {
 	if err := b.locate(ctx); err != nil {
 		return "", err
 	}
-	backup := BackupPath(b.config, b.options.Now())
+	backup := BackupPath(b.config, time.Now())
 	if _, err := b.machine.Output(ctx, "cp -p -- "+shell.Quote(b.config)+" "+shell.Quote(backup), nil); err != nil {
 		return "", fmt.Errorf("backing up %s: %w", b.config, err)
 	}
@@ -286,7 +286,7 @@ func (r *run) backupFound(ctx context.Context) (kept string, err error) {
 	if !found.Unconfirmed || bytes.Equal(found.Config, r.before) {
 		return "", nil
 	}
-	kept = BackupPath(found.Path, r.options.Now())
+	kept = BackupPath(found.Path, time.Now())
 	return kept, r.machine.WriteFile(ctx, kept, found.Config, 0o600)
 }
 

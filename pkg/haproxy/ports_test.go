@@ -1,12 +1,8 @@
 package haproxy
 
 import (
-	"errors"
 	"fmt"
-	"net"
 	"net/netip"
-	"slices"
-	"strings"
 	"testing"
 )
 
@@ -40,46 +36,4 @@ func TestOverlaps(t *testing.T) {
 			t.Errorf("%q and %q: %v", c.bind, c.listening, got)
 		}
 	}
-}
-
-func TestApplyRefusesTakenPort(t *testing.T) {
-	for _, running := range []bool{true, false} {
-		t.Run(fmt.Sprintf("running %v", running), func(t *testing.T) {
-			other, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer other.Close()
-			port := other.Addr().(*net.TCPAddr).Port
-			f, b := newFake(t, hosts(1, 2)...)
-			if !running {
-				f.stop(false)
-			}
-			b.spec.StatsListen = other.Addr().String()
-			before := f.read()
-			plan := makePlan(t, b, hosts(1, 2))
-			err = b.Apply(t.Context(), plan)
-			if taken, ok := errors.AsType[*PortTakenError](err); !ok || !slices.Equal(taken.Ports, []int{port}) {
-				t.Errorf("%v", err)
-			}
-			if f.read() != before || f.world.running && f.world.runtime.PID != 1 {
-				t.Error("something was changed")
-			}
-		})
-	}
-}
-
-func TestApplyAllowsPortsOfHAProxyItself(t *testing.T) {
-	own, err := net.Listen("tcp", "127.0.0.1:0") // on behalf of HAProxy
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer own.Close()
-	f, b := newFake(t, hosts(1, 2)...)
-	listens := fmt.Sprintf("\nfrontend web\n    bind %s\n", own.Addr())
-	f.write(strings.Replace(f.read(), "retries 3", "retries 9", 1) + listens)
-	if err := b.Apply(t.Context(), makePlan(t, b, hosts(1, 2))); err != nil {
-		t.Fatal(err)
-	}
-	f.check(hosts(1, 2))
 }

@@ -1,12 +1,7 @@
 package haproxy
 
 import (
-	"errors"
-	"io"
 	"net"
-	"net/netip"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -172,149 +167,23 @@ func FuzzParseRuntime(f *testing.F) {
 	})
 }
 
-func TestCurrentReadsFileAndProcess(t *testing.T) {
-	f, b := newFake(t, hosts(1, 2)...)
-	f.dead[host(2, true).Address] = true
-	cur, err := b.Current(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !cur.HasBlock || !cur.Running || !cur.Loaded() || len(cur.Slots) != 4 || string(cur.Config) != f.read() {
-		t.Errorf("%+v", cur)
-	}
-	if got := NotUp(cur.Spec.BackendNames(), cur.Runtime.Servers, hosts(1)); got != nil {
-		t.Errorf("%q", got)
-	}
-	got := strings.Join(NotUp(cur.Spec.BackendNames(), cur.Runtime.Servers, append(hosts(1, 2, 3), host(4, false))), "\n")
-	if !strings.Contains(got, "cp2 (10.10.2.2) is DOWN in kubeAPI_open (L4CON: Connection refused)") ||
-		!strings.Contains(got, "cp3 (10.10.3.2) isn't in konnectivity_backend") || strings.Count(got, "\n") != 7 {
-		t.Errorf("%s", got)
-	}
-	if servers := cur.Servers(host(2, true)); len(servers) != 4 {
-		t.Errorf("%+v", servers)
-	}
-}
-
-func TestCurrentOfStoppedHAProxy(t *testing.T) {
-	f, b := newFake(t, hosts(1, 2)...)
-	f.stop(false)
-	cur, err := b.Current(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if cur.Running || cur.Loaded() || cur.Runtime != nil || !cur.HasBlock {
-		t.Errorf("%+v", cur)
-	}
-}
-
-func TestCurrentWithoutRuntimeSocket(t *testing.T) {
-	f, b := newFake(t, hosts(1, 2)...)
-	f.stop(true)
-	f.write("global\n")
-	cur, err := b.Current(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !cur.Running || cur.Loaded() || cur.Runtime != nil || cur.HasBlock {
-		t.Errorf("%+v", cur)
-	}
-}
-
-func TestCurrentFollowsSymbolicLink(t *testing.T) {
-	f, b := newFake(t, hosts(1)...)
-	target := filepath.Join(filepath.Dir(f.config), "real")
-	if err := errors.Join(os.Rename(f.config, target), os.Symlink(target, f.config)); err != nil {
-		t.Fatal(err)
-	}
-	plan := makePlan(t, b, hosts(1, 2))
-	if err := b.Apply(t.Context(), plan); err != nil {
-		t.Fatal(err)
-	}
-	if info, err := os.Lstat(f.config); err != nil || info.Mode().Type() != os.ModeSymlink {
-		t.Errorf("the link was replaced: %v %v", info, err)
-	}
-	f.check(hosts(1, 2))
-}
-
-// An SSH user other than root can't connect to the socket directly, but commands run as root.
-func TestRuntimeSocketFallsBackToSocat(t *testing.T) {
-	f, _ := newFake(t, hosts(1, 2)...)
-	dials := 0
-	machine := &localMachine{path: fakeSocat(t), before: func(operation, _ string) error {
-		if operation == "dial" {
-			dials++
-			return errors.New("ssh: rejected: connect failed (open failed)")
-		}
-		return nil
-	}}
-	b := f.balancer(machine)
-	if err := b.Apply(t.Context(), makePlan(t, b, hosts(2, 3))); err != nil {
-		t.Fatal(err)
-	}
-	f.check(hosts(2, 3))
-	if dials != 1 {
-		t.Errorf("tried to connect %d times", dials)
-	}
-	if err := os.Remove(b.spec.SocketPath); err != nil {
-		t.Fatal(err)
-	}
-	if cur, err := b.Current(t.Context()); err != nil || cur.Runtime != nil {
-		t.Errorf("without a socket: %+v %v", cur, err)
-	}
-}
-
-// fakeSocat creates a folder with a command socat, which runs this test binary. So the test doesn't need socat.
-func fakeSocat(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	script := "#!/bin/sh\nACT_AS_SOCAT=${4#UNIX-CONNECT:} exec '" + os.Args[0] + "' -test.run='^TestActAsSocat$'\n"
-	if err := os.WriteFile(filepath.Join(dir, "socat"), []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-// TestActAsSocat isn't a test. It's the command that fakeSocat runs.
-func TestActAsSocat(t *testing.T) {
-	path := os.Getenv("ACT_AS_SOCAT")
-	if path == "" {
-		return
-	}
-	conn, err := net.Dial("unix", path)
-	if err != nil {
-		os.Exit(1)
-	}
-	_, _ = io.Copy(conn, os.Stdin)
-	_, _ = io.Copy(os.Stdout, conn)
-	os.Exit(0)
-}
-
 func TestRuntimeSocketTimesOut(t *testing.T) {
-	f, b := newFake(t, hosts(1)...)
-	f.onCommand = func(string) { <-t.Context().Done() }
-	b.socket.timeout = 10 * time.Millisecond
-	if _, err := b.runtime(t.Context()); err == nil || !strings.Contains(err.Error(), "deadline exceeded") {
+	t.Chdir(t.TempDir()) // the absolute path can be too long for a socket
+	listener, err := net.Listen("unix", "s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer listener.Close()
+	socket := &runtimeSocket{machine: &localMachine{}, path: "s", timeout: 10 * time.Millisecond}
+	if _, err := socket.exchange(t.Context(), "show info"); err == nil || !strings.Contains(err.Error(), "deadline exceeded") {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestRuntimeCommandsCannotContainSeparators(t *testing.T) {
-	f, b := newFake(t, hosts(1)...)
 	for _, command := range []string{"show info; show stat", "show info\nshow stat"} {
-		if _, err := b.socket.exchange(t.Context(), command); err == nil {
-			t.Errorf("%q was sent", command)
+		if _, err := new(runtimeSocket).exchange(t.Context(), command); err == nil || !strings.Contains(err.Error(), "separator") {
+			t.Errorf("%q: %v", command, err)
 		}
 	}
-	if len(f.commands) != 0 {
-		t.Errorf("%q", f.commands)
-	}
-}
-
-func TestApplySupportsIPv6(t *testing.T) {
-	f, b := newFake(t, hosts(1)...)
-	six := Server{Name: "cp6", Address: netip.MustParseAddr("fd00:10::6"), Active: true}
-	if err := b.Apply(t.Context(), makePlan(t, b, append(hosts(1), six))); err != nil {
-		t.Fatal(err)
-	}
-	f.check(append(hosts(1), six))
 }

@@ -164,7 +164,7 @@ func (s Source) parse(data []byte) (*File, Problems) {
 
 // relocate sets the line numbers of a document to the given ones.
 func relocate(n *yaml.Node, lines []int) {
-	n.Line = lines[n.Line-1]
+	n.Line = lines[min(n.Line, len(lines))-1] // an empty value can be below the last line
 	for _, child := range n.Content {
 		relocate(child, lines)
 	}

@@ -51,12 +51,12 @@ func (s Source) addController(data []byte, target string, role Role) (*Addition,
 	if err != nil {
 		return nil, err
 	}
-	hosts, err := hostList(s.Name, hidden)
+	docs, hosts, err := hostList(s.Name, hidden)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("%w: add the host by hand", err)
 	}
 	all := file.Cluster.entries
-	if len(hosts.Content) != len(all) {
+	if len(all) == 0 || len(hosts.Content) != len(all) {
 		return nil, fmt.Errorf("%s:%d: can't edit the list of hosts: add the host by hand", s.Name, hosts.Line)
 	}
 	last := 0
@@ -76,7 +76,7 @@ func (s Source) addController(data []byte, target string, role Role) (*Addition,
 		return nil, fmt.Errorf("%s:%d: can't edit spec.hosts, because it's in brackets and not a list with dashes: %s", s.Name,
 			hosts.Line, byHand)
 	}
-	changed := insertItem(hidden, hosts.Content[last], text, func(changed []byte) bool { return isAdded(hidden, changed, last+1) })
+	changed := insertItem(hidden, hosts.Content[last], text, func(changed []byte) bool { return isAdded(docs, changed, last+1) })
 	if changed == nil {
 		return nil, fmt.Errorf("%s:%d: can't add the host without changing other parts of the file: %s", s.Name,
 			hosts.Content[last].Line, byHand)
@@ -92,11 +92,11 @@ func (s Source) addController(data []byte, target string, role Role) (*Addition,
 	return &Addition{Data: changed, Entry: entry, LeftOut: e.leftOut}, nil
 }
 
-// hostList returns spec.hosts of the Cluster document.
-func hostList(name string, data []byte) (*yaml.Node, error) {
+// hostList returns the documents of a file, and spec.hosts of its Cluster document.
+func hostList(name string, data []byte) ([]*yaml.Node, *yaml.Node, error) {
 	docs, problems := documents(name, data)
 	if problems != nil {
-		return nil, problems
+		return nil, nil, problems
 	}
 	var r reader
 	for _, doc := range docs {
@@ -104,46 +104,21 @@ func hostList(name string, data []byte) (*yaml.Node, error) {
 		if kind := v.find("kind"); !kind.present() || !strings.EqualFold(kind.node.Value, KindCluster) {
 			continue
 		}
-		if hosts := v.find("spec", "hosts"); hosts.present() && hosts.node.Kind == yaml.SequenceNode && len(hosts.node.Content) > 0 {
-			return hosts.node, nil
+		if hosts := v.find("spec", "hosts"); hosts.present() && hosts.node.Kind == yaml.SequenceNode {
+			return docs, hosts.node, nil
 		}
 	}
-	return nil, errors.New("can't find the list of hosts: add the host by hand")
+	return nil, nil, errors.New("can't find the list of hosts")
 }
 
 // isAdded reports whether the only difference between two files is a new host at the index.
-func isAdded(before, after []byte, index int) bool {
-	hosts, err := hostList("", after)
+func isAdded(before []*yaml.Node, after []byte, index int) bool {
+	docs, hosts, err := hostList("", after)
 	if err != nil || len(hosts.Content) <= index {
 		return false
 	}
-	old, problems := documents("", before)
-	if problems != nil {
-		return false
-	}
-	docs, problems := documents("", after)
-	if problems != nil || len(docs) != len(old) {
-		return false
-	}
-	added := hosts.Line
-	for i := range docs {
-		without(docs[i], added, index)
-		if !sameNode(old[i], docs[i]) {
-			return false
-		}
-	}
-	return true
-}
-
-// without removes an item from the list that starts in the given line.
-func without(n *yaml.Node, line, index int) {
-	if n.Kind == yaml.SequenceNode && n.Line == line && len(n.Content) > index {
-		n.Content = slices.Delete(n.Content, index, index+1)
-		return
-	}
-	for _, child := range n.Content {
-		without(child, line, index)
-	}
+	hosts.Content = slices.Delete(hosts.Content, index, index+1)
+	return slices.EqualFunc(before, docs, sameNode)
 }
 
 // sameNode compares two documents without their line numbers and comments. It doesn't follow aliases, because it compares their
@@ -178,7 +153,7 @@ func insertItem(data []byte, after *yaml.Node, text string, correct func([]byte)
 
 // dashOf returns the first line of the item that contains the given line, and the indentation of its dash.
 func dashOf(lines [][]byte, line int) (first, dash int) {
-	for ; line > 0; line-- {
+	for line = min(line, len(lines)); line > 0; line-- {
 		trimmed := bytes.TrimLeft(lines[line-1], " ")
 		if rest, found := bytes.CutPrefix(trimmed, []byte("-")); found && (len(rest) == 0 || bytes.IndexByte([]byte(" \t\r\n"), rest[0]) >= 0) {
 			return line, len(lines[line-1]) - len(trimmed)
@@ -192,10 +167,9 @@ func dashOf(lines [][]byte, line int) (first, dash int) {
 func endOf(lines [][]byte, line, dash int) (end, next int) {
 	end = line
 	for next = line; next < len(lines); next++ {
-		trimmed := bytes.TrimLeft(lines[next], " ")
 		switch {
-		case len(bytes.TrimSpace(trimmed)) == 0:
-		case len(lines[next])-len(trimmed) <= dash:
+		case blank(lines[next]):
+		case indentation(lines[next]) <= dash:
 			return end, next
 		default:
 			end = next + 1

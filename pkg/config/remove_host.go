@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
@@ -61,7 +60,7 @@ func (s Source) textWithout(data []byte, conn Connection) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if hosts, err := hostList(s.Name, hidden); err != nil || len(hosts.Content) != len(file.Cluster.entries) {
+	if _, hosts, err := hostList(s.Name, hidden); err != nil || len(hosts.Content) != len(file.Cluster.entries) {
 		return nil, errors.Join(err, errors.New("a variable contains several hosts"))
 	}
 	edited, err := withoutHost(hidden, index)
@@ -71,11 +70,7 @@ func (s Source) textWithout(data []byte, conn Connection) ([]byte, error) {
 // withoutHost removes an entry from spec.hosts, with its comments and an empty line next to it. Then it parses the result, and
 // compares it with the original. Only that entry may be missing.
 func withoutHost(data []byte, index int) ([]byte, error) {
-	before, err := decodeAll(data)
-	if err != nil {
-		return nil, err
-	}
-	hosts, err := hostsOf(before)
+	before, hosts, err := hostList("", data)
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +85,7 @@ func withoutHost(data []byte, index int) ([]byte, error) {
 	hosts.Content = slices.Delete(hosts.Content, index, index+1)
 	for _, c := range candidates {
 		edited := slices.Concat(data[:c.from], data[c.to:])
-		if after, err := decodeAll(edited); err == nil && slices.EqualFunc(before, after, sameNode) {
+		if after, _, err := hostList("", edited); err == nil && slices.EqualFunc(before, after, sameNode) {
 			return edited, nil
 		}
 	}
@@ -100,47 +95,17 @@ func withoutHost(data []byte, index int) ([]byte, error) {
 // cut is a range of bytes to remove.
 type cut struct{ from, to int }
 
-func decodeAll(data []byte) ([]*yaml.Node, error) {
-	docs, problems := documents("", data)
-	if problems != nil {
-		return nil, problems
-	}
-	return docs, nil
-}
-
-// hostsOf returns the list in spec.hosts. It doesn't follow aliases, because the list has to be in that place.
-func hostsOf(docs []*yaml.Node) (*yaml.Node, error) {
-	for _, doc := range docs {
-		if kind := field(doc, "kind"); kind == nil || !strings.EqualFold(kind.Value, KindCluster) {
-			continue
-		}
-		if hosts := field(field(doc, "spec"), "hosts"); hosts != nil && hosts.Kind == yaml.SequenceNode {
-			return hosts, nil
-		}
-	}
-	return nil, errors.New("spec.hosts isn't a plain list")
-}
-
-func field(n *yaml.Node, name string) *yaml.Node {
-	if n == nil || n.Kind != yaml.MappingNode {
-		return nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == name {
-			return n.Content[i+1]
-		}
-	}
-	return nil
-}
-
 // blockCuts returns the ways to remove an entry from a list with dashes. The best one comes first.
 func blockCuts(data []byte, list *yaml.Node, index int) []cut {
 	lines := splitLines(data)
-	column := list.Column - 1
-	first := dashLine(lines, list.Content[index].Line-1, column)
-	end := len(lines)
+	line, column := dashOf(lines, list.Content[index].Line)
+	if line == 0 {
+		return nil
+	}
+	first, end := line-1, len(lines)
 	if index+1 < len(list.Content) {
-		end = dashLine(lines, list.Content[index+1].Line-1, column)
+		next, _ := dashOf(lines, list.Content[index+1].Line)
+		end = next - 1
 	} else if i := slices.IndexFunc(lines[first+1:], func(l []byte) bool { return ends(l, column) }); i >= 0 {
 		end = first + 1 + i
 	}
@@ -170,16 +135,6 @@ func blockCuts(data []byte, list *yaml.Node, index int) []cut {
 		return []cut{{at(above), at(last)}, plain}
 	}
 	return []cut{plain}
-}
-
-// dashLine returns the first line of the entry that contains the given line.
-func dashLine(lines [][]byte, line, column int) int {
-	for i := min(line, len(lines)-1); i > 0; i-- {
-		if l := lines[i]; indentation(l) == column && len(l) > column && l[column] == '-' {
-			return i
-		}
-	}
-	return 0
 }
 
 // ends reports whether a line comes after the end of a list, whose dashes are in the given column.

@@ -94,7 +94,7 @@ func TestWithoutHostErrors(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"alias to the entry": {around("  hosts:\n    - &cp {role: controller}\n    - *cp\n"), "without changing other parts of the file"},
 		"only entry":         {around("  hosts:\n    - role: controller\n"), "without changing other parts of the file"},
-		"alias for the list": {"x: &h [{a: 1}]\nkind: Cluster\nspec: {hosts: *h}\n", "spec.hosts isn't a plain list"},
+		"alias for the list": {"x: &h [{a: 1}]\nkind: Cluster\nspec: {hosts: *h}\n", "without changing other parts of the file"},
 		"invalid YAML":       {"kind: [", "invalid YAML"},
 		"no entries":         {around("  hosts: []\n"), "it has 0 hosts"},
 	} {
@@ -194,13 +194,8 @@ func FuzzWithoutHost(f *testing.F) {
 		if err != nil {
 			return
 		}
-		before, _ := decodeAll(data)
-		after, err := decodeAll(edited)
-		if err != nil {
-			t.Fatalf("the result isn't valid YAML: %v", err)
-		}
-		old, _ := hostsOf(before)
-		left, err := hostsOf(after)
+		_, old, _ := hostList("", data)
+		_, left, err := hostList("", edited)
 		if err != nil || !slices.EqualFunc(slices.Delete(old.Content, int(index), int(index)+1), left.Content, sameNode) {
 			t.Fatalf("other entries changed: %v", err)
 		}

@@ -40,7 +40,7 @@ linters:
         - name: error-strings
         - name: unexported-return
     depguard:
-      # Imports go one way: cmd → plugins or syncer → pkg. Only one package imports each of the larger libraries.
+      # Imports go one way: cmd → plugins or syncer → pkg. Each large library is imported by only one package.
       rules:
         pkg:
           files: ["**/pkg/**"]

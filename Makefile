@@ -33,7 +33,7 @@ install: build ## Install the plugins, their completion scripts and the syncer's
 	for plugin in $(PLUGINS); do ln -sf kubectl-ha $(DESTDIR)$(PREFIX)/bin/kubectl-$$plugin || exit 1; done
 
 .PHONY: release-snapshot
-release-snapshot: ## Build a release for all platforms in dist/, with a krew index, without publishing it
+release-snapshot: ## Build a release for all platforms and a krew index in dist/, without publishing them
 	$(GO) run ./test/krew/snapshot -out dist
 
 .PHONY: image
@@ -91,7 +91,7 @@ fuzz: ## Run each fuzz test for 30 seconds
 	./test/fuzz.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint, which also checks the import directions
+lint: ## Run golangci-lint, which also checks which packages import each other
 	$(LINT) run ./...
 
 .PHONY: demo
@@ -123,11 +123,11 @@ bench-sync: build ## Measure how fast the syncer updates HAProxy (10 minutes)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchSync ./test/e2e/
 
 .PHONY: bench-failover
-bench-failover: build ## Measure the failover between two load balancers
+bench-failover: build ## Measure failover between two load balancers
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchFailover ./test/e2e/
 
 .PHONY: bench-recover
-bench-recover: build ## Measure the recovery from the loss of two of three controllers
+bench-recover: build ## Measure recovery after losing two of three controllers
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchRecover ./test/e2e/
 
 .PHONY: bench-cost

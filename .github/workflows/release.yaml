@@ -5,9 +5,9 @@ on:
   push:
     tags: ["v*.*.*"]
 permissions:
-  contents: write # the release
-  id-token: write # the identity that signs
-  packages: write # the syncer's image
+  contents: write # to create the release
+  id-token: write # to sign with cosign
+  packages: write # to push the syncer's image
 jobs:
   test:
     uses: ./.github/workflows/test.yaml

@@ -4,7 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
-  workflow_call: # by release.yaml
+  workflow_call: # called by release.yaml
 permissions:
   contents: read
 jobs:

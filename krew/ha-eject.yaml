@@ -6,7 +6,7 @@ metadata:
 spec:
   version: {{ .TagName }}
   homepage: https://github.com/kubectl-ha/kubectl-ha
-  shortDescription: Remove a controller from a k0s control plane
+  shortDescription: Remove a controller or worker from a k0s cluster
   description: |
     Removes a controller, alive or dead, from HAProxy, etcd, Kubernetes and the
     cluster file. It does this in an order that doesn't interrupt clients, and

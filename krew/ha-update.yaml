@@ -6,7 +6,7 @@ metadata:
 spec:
   version: {{ .TagName }}
   homepage: https://github.com/kubectl-ha/kubectl-ha
-  shortDescription: Change the settings of running k0s controllers
+  shortDescription: Upgrade a k0s cluster, or change its settings
   description: |
     Applies the k0s version and settings in the cluster file to one controller
     after the other, while clients use the others. If k0s doesn't work with the

@@ -12,7 +12,7 @@ import (
 
 // decision is the desired state of one HAProxy.
 type decision struct {
-	servers []wire.Server
+	servers []wire.BackendServer
 	// waiting are controllers that don't receive traffic yet, because their API server isn't ready.
 	waiting []Controller
 	// vanished are healthy servers that no longer have an EtcdMember.
@@ -40,7 +40,7 @@ func decide(controllers []Controller, report *wire.Report, ready func(netip.Addr
 	})}
 	for _, c := range controllers {
 		active, present := findServer(report, c.Address)
-		server := wire.Server{Name: c.Name, Address: c.Address}
+		server := wire.BackendServer{Name: c.Name, Address: c.Address}
 		switch {
 		case !c.Address.IsValid():
 			d.waiting = append(d.waiting, c)
@@ -137,7 +137,7 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 	if len(controllers) == 0 {
 		return &RefusedError{"the API returned no controllers, so HAProxy wasn't changed: check 'kubectl get etcdmembers'"}
 	}
-	if !slices.ContainsFunc(d.servers, func(s wire.Server) bool { return s.Active }) {
+	if !slices.ContainsFunc(d.servers, func(s wire.BackendServer) bool { return s.Active }) {
 		return &RefusedError{"no controller would receive traffic, so HAProxy wasn't changed: start a controller, or remove its " +
 			"annotation kubectl-ha.io/drain"}
 	}
@@ -148,7 +148,7 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 	}
 	up := serving(report)
 	removed := slices.DeleteFunc(slices.Clone(up), func(address netip.Addr) bool {
-		return slices.ContainsFunc(d.servers, func(want wire.Server) bool { return want.Active && want.Address == address })
+		return slices.ContainsFunc(d.servers, func(want wire.BackendServer) bool { return want.Active && want.Address == address })
 	})
 	if limit := wire.Removable(report.MaxRemovalPercent, len(up)); len(removed) > limit {
 		return &RefusedError{fmt.Sprintf("can't remove %s at once, because the limit is %d of %d healthy servers: remove them one by "+

@@ -61,34 +61,36 @@ func haproxyWith(states map[int]string) *wire.Report {
 }
 
 func TestDecide(t *testing.T) {
-	active := func(n int) wire.Server {
-		return wire.Server{Name: member(n).Name, Address: member(n).Address, Active: true}
+	active := func(n int) wire.BackendServer {
+		return wire.BackendServer{Name: member(n).Name, Address: member(n).Address, Active: true}
 	}
-	inactive := func(n int) wire.Server { return wire.Server{Name: member(n).Name, Address: member(n).Address} }
+	inactive := func(n int) wire.BackendServer {
+		return wire.BackendServer{Name: member(n).Name, Address: member(n).Address}
+	}
 	type haproxy = map[int]string
-	both := []wire.Server{active(1), active(2)}
+	both := []wire.BackendServer{active(1), active(2)}
 	for name, c := range map[string]struct {
 		controllers []Controller
 		haproxy     map[int]string
 		ready       []int
-		want        []wire.Server
+		want        []wire.BackendServer
 		waiting     []Controller
 	}{
 		"up to date":          {members(1, 2), haproxy{1: "up", 2: "up"}, nil, both, nil},
 		"unhealthy server":    {members(1, 2), haproxy{1: "up", 2: "down"}, nil, both, nil},
 		"new and ready":       {members(1, 2), haproxy{1: "up"}, []int{2}, both, nil},
-		"new, not ready":      {members(1, 2), haproxy{1: "up"}, nil, []wire.Server{active(1)}, members(2)},
-		"inactive, not ready": {members(1, 2), haproxy{1: "up", 2: "maint"}, nil, []wire.Server{active(1), inactive(2)}, members(2)},
+		"new, not ready":      {members(1, 2), haproxy{1: "up"}, nil, []wire.BackendServer{active(1)}, members(2)},
+		"inactive, not ready": {members(1, 2), haproxy{1: "up", 2: "maint"}, nil, []wire.BackendServer{active(1), inactive(2)}, members(2)},
 		"inactive and ready":  {members(1, 2), haproxy{1: "up", 2: "maint"}, []int{2}, both, nil},
 		"drained by hand":     {members(1, 2), haproxy{1: "up", 2: "drain"}, []int{2}, both, nil},
 		"leaving": {
-			[]Controller{member(1), leavingMember(2)}, haproxy{1: "up", 2: "up"}, []int{2}, []wire.Server{active(1), inactive(2)}, nil,
+			[]Controller{member(1), leavingMember(2)}, haproxy{1: "up", 2: "up"}, []int{2}, []wire.BackendServer{active(1), inactive(2)}, nil,
 		},
 		"leaving, no server": {
-			[]Controller{member(1), leavingMember(2)}, haproxy{1: "up"}, []int{2}, []wire.Server{active(1)}, nil,
+			[]Controller{member(1), leavingMember(2)}, haproxy{1: "up"}, []int{2}, []wire.BackendServer{active(1)}, nil,
 		},
-		"unknown server":       {members(1), haproxy{1: "up", 2: "up"}, []int{2}, []wire.Server{active(1)}, nil},
-		"no servers yet":       {members(1, 2), nil, []int{1}, []wire.Server{active(1)}, members(2)},
+		"unknown server":       {members(1), haproxy{1: "up", 2: "up"}, []int{2}, []wire.BackendServer{active(1)}, nil},
+		"no servers yet":       {members(1, 2), nil, []int{1}, []wire.BackendServer{active(1)}, members(2)},
 		"only unknown servers": {members(1, 2), haproxy{8: "down", 9: "down"}, []int{1, 2}, both, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -220,11 +220,11 @@ func healthOf(lb LoadBalancer, o outcome) health.LoadBalancer {
 }
 
 // wantedServers returns the servers that every HAProxy should have.
-func wantedServers(controllers []Controller) []haproxy.Server {
-	var servers []haproxy.Server
+func wantedServers(controllers []Controller) []haproxy.BackendServer {
+	var servers []haproxy.BackendServer
 	for _, c := range controllers {
 		if c.Address.IsValid() && !c.Leaving {
-			servers = append(servers, haproxy.Server{Name: c.Name, Address: c.Address, Active: true})
+			servers = append(servers, haproxy.BackendServer{Name: c.Name, Address: c.Address, Active: true})
 		}
 	}
 	return servers

@@ -144,7 +144,7 @@ func TestRequestsUseOneConnection(t *testing.T) {
 			t.Errorf("%+v, %v", report, err)
 		}
 	}
-	servers := []wire.Server{{Name: "cp1", Address: netip.MustParseAddr("10.0.0.1"), Active: true}}
+	servers := []wire.BackendServer{{Name: "cp1", Address: netip.MustParseAddr("10.0.0.1"), Active: true}}
 	if response, err := helper.Apply(t.Context(), servers); err != nil || !slices.Equal((<-requests).Apply.Servers, servers) {
 		t.Errorf("%+v, %v", response, err)
 	}

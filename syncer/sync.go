@@ -58,7 +58,7 @@ const (
 // helper is a connection to a load balancer's helper.
 type helper interface {
 	State(ctx context.Context) (*wire.Report, error)
-	Apply(ctx context.Context, servers []wire.Server) (*wire.Response, error)
+	Apply(ctx context.Context, servers []wire.BackendServer) (*wire.Response, error)
 	Close() error
 }
 

@@ -78,7 +78,7 @@ func (s *fakeConnection) report() *wire.Report {
 	return report
 }
 
-func (s *fakeConnection) Apply(_ context.Context, servers []wire.Server) (*wire.Response, error) {
+func (s *fakeConnection) Apply(_ context.Context, servers []wire.BackendServer) (*wire.Response, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.applies++

@@ -229,7 +229,7 @@ func FuzzAddController(f *testing.F) {
 		if restored, err := source("file.yaml").textWithout(added.Data, h.Conn); err != nil || !bytes.Equal(restored, data) {
 			t.Fatalf("removing the host again doesn't restore the file: %v\n%q\n%q", err, data, restored)
 		}
-		var rest []*Host
+		var rest []*HostEntry
 		for _, other := range after.Cluster.Hosts {
 			if other != h {
 				rest = append(rest, other)
@@ -262,7 +262,7 @@ func withoutLines(t *testing.T, f *File) string {
 }
 
 func TestSharedFlags(t *testing.T) {
-	h := &Host{Conn: Connection{SSH: &SSH{Address: "10.10.0.2"}}, Hostname: "cp1"}
+	h := &HostEntry{Conn: Connection{SSH: &SSH{Address: "10.10.0.2"}}, Hostname: "cp1"}
 	for line, want := range map[string]string{
 		"/usr/local/bin/k0s controller": "",
 		"k0s controller --config=/etc/k0s/k0s.yaml --data-dir /data --enable-worker=true --no-taints --token-file /t": "",

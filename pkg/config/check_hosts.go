@@ -35,7 +35,7 @@ func (c *Cluster) checkHosts(spec value) {
 		}
 	}
 	controllers := c.Controllers()
-	rolesKnown := !slices.ContainsFunc(c.Hosts, func(h *Host) bool { return h.Role == "" })
+	rolesKnown := !slices.ContainsFunc(c.Hosts, func(h *HostEntry) bool { return h.Role == "" })
 	if len(controllers) == 0 && rolesKnown {
 		v.fail("no controller: give at least one host the role controller or controller+worker")
 	}
@@ -46,7 +46,7 @@ func (c *Cluster) checkHosts(spec value) {
 }
 
 // checkPair reports two entries with the same connection, address or hostname.
-func checkPair(r *reader, i int, h *Host, j int, other *Host) {
+func checkPair(r *reader, i int, h *HostEntry, j int, other *HostEntry) {
 	field := fmt.Sprintf("spec.hosts[%d]", i)
 	first := fmt.Sprintf("spec.hosts[%d] in line %d", j, other.Line)
 	switch {
@@ -61,7 +61,7 @@ func checkPair(r *reader, i int, h *Host, j int, other *Host) {
 }
 
 // commonZone returns the topology zone in the labels of all hosts, or "" if they're different.
-func commonZone(hosts []*Host) string {
+func commonZone(hosts []*HostEntry) string {
 	zone := ""
 	for i, h := range hosts {
 		z := h.Labels()[zoneLabel]

@@ -20,11 +20,11 @@ const DefaultDataDir = "/var/lib/k0s"
 // Cluster is the document of kind Cluster. It describes the hosts, and how k0s runs on them.
 type Cluster struct {
 	Name  string
-	Hosts []*Host
+	Hosts []*HostEntry
 	K0s   K0s
 	Line  int // line number in the file
 
-	entries []*Host // all entries of the list in the file, also those that aren't in Hosts
+	entries []*HostEntry // all entries of the list in the file, also those that aren't in Hosts
 }
 
 // fields declares the fields of the document.
@@ -35,7 +35,7 @@ func (c *Cluster) fields(m mapping) {
 		ignoredField(m, "user", onlyOtherTools)
 	})
 	nestedField(m, "spec", func(m mapping) {
-		listField(m, "hosts", &c.Hosts, func(h *Host, m mapping) {
+		listField(m, "hosts", &c.Hosts, func(h *HostEntry, m mapping) {
 			h.fields(m)
 			m.check(func(f fields) { h.checkFields(f, c) })
 		})
@@ -45,13 +45,13 @@ func (c *Cluster) fields(m mapping) {
 	m.check(func(f fields) {
 		c.checkHosts(f.at("spec"))
 		c.entries = c.Hosts
-		c.Hosts = slices.DeleteFunc(slices.Clone(c.Hosts), func(h *Host) bool { return h.leave })
+		c.Hosts = slices.DeleteFunc(slices.Clone(c.Hosts), func(h *HostEntry) bool { return h.leave })
 	})
 }
 
 // Controllers returns the hosts that run the control plane, in the file's order.
-func (c *Cluster) Controllers() []*Host {
-	var hosts []*Host
+func (c *Cluster) Controllers() []*HostEntry {
+	var hosts []*HostEntry
 	for _, h := range c.Hosts {
 		if h.IsController() {
 			hosts = append(hosts, h)
@@ -61,8 +61,8 @@ func (c *Cluster) Controllers() []*Host {
 }
 
 // Workers returns the hosts that only run workloads, in the file's order.
-func (c *Cluster) Workers() []*Host {
-	var hosts []*Host
+func (c *Cluster) Workers() []*HostEntry {
+	var hosts []*HostEntry
 	for _, h := range c.Hosts {
 		if !h.IsController() {
 			hosts = append(hosts, h)
@@ -99,8 +99,8 @@ const (
 	RoleSingle           Role = "single"
 )
 
-// Host is a machine of the cluster. After Load, paths on the user's machine are absolute.
-type Host struct {
+// HostEntry is an item of spec.hosts in the Cluster document. After Load, paths on the user's machine are absolute.
+type HostEntry struct {
 	Conn             Connection
 	Role             Role
 	NoTaints         bool
@@ -123,7 +123,7 @@ type Host struct {
 	leave bool // leave this host alone
 }
 
-func (h *Host) fields(m mapping) {
+func (h *HostEntry) fields(m mapping) {
 	textField(m, "role", &h.Role, value.role)
 	h.Conn.fields(m)
 	textField(m, "privateAddress", &h.PrivateAddress, value.peerAddress)
@@ -147,14 +147,16 @@ func (h *Host) fields(m mapping) {
 }
 
 // IsController reports whether the host runs the control plane.
-func (h *Host) IsController() bool { return h.Role == RoleController || h.Role == RoleControllerWorker }
+func (h *HostEntry) IsController() bool {
+	return h.Role == RoleController || h.Role == RoleControllerWorker
+}
 
 // RunsKubelet reports whether the host is a Node.
-func (h *Host) RunsKubelet() bool { return h.Role == RoleWorker || h.Role == RoleControllerWorker }
+func (h *HostEntry) RunsKubelet() bool { return h.Role == RoleWorker || h.Role == RoleControllerWorker }
 
 // Address returns the address that the other hosts use for this one: privateAddress, or else the connection's address, if other
 // hosts can reach it. If the file isn't enough to tell, for example with privateInterface, it returns "".
-func (h *Host) Address() string {
+func (h *HostEntry) Address() string {
 	if h.PrivateAddress == "" && h.PrivateInterface != "" {
 		return ""
 	}
@@ -162,7 +164,7 @@ func (h *Host) Address() string {
 }
 
 // DataDirOrDefault returns k0s's data directory on the host.
-func (h *Host) DataDirOrDefault() string {
+func (h *HostEntry) DataDirOrDefault() string {
 	if h.DataDir == "" {
 		return DefaultDataDir
 	}

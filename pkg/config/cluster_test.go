@@ -5,20 +5,20 @@ import "testing"
 func TestHostAddress(t *testing.T) {
 	for _, test := range []struct {
 		name string
-		host Host
+		host HostEntry
 		want string
 	}{
-		{"private", Host{PrivateAddress: "10.0.0.1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "10.0.0.1"},
-		{"connection's address", Host{Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "192.0.2.1"},
-		{"IPv6, shortened", Host{Conn: Connection{OpenSSH: &OpenSSH{Address: "FD00:0::1"}}}, "fd00::1"},
-		{"name", Host{Conn: Connection{SSH: &SSH{Address: "cp1"}}}, ""},
-		{"forwarded port on this machine", Host{Conn: Connection{SSH: &SSH{Address: "127.0.0.1", Port: 9022}}}, ""},
-		{"this machine", Host{Conn: Connection{Localhost: true}}, ""},
-		{"no connection", Host{}, ""},
-		{"interface", Host{PrivateInterface: "eth1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, ""},
+		{"private", HostEntry{PrivateAddress: "10.0.0.1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "10.0.0.1"},
+		{"connection's address", HostEntry{Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "192.0.2.1"},
+		{"IPv6, shortened", HostEntry{Conn: Connection{OpenSSH: &OpenSSH{Address: "FD00:0::1"}}}, "fd00::1"},
+		{"name", HostEntry{Conn: Connection{SSH: &SSH{Address: "cp1"}}}, ""},
+		{"forwarded port on this machine", HostEntry{Conn: Connection{SSH: &SSH{Address: "127.0.0.1", Port: 9022}}}, ""},
+		{"this machine", HostEntry{Conn: Connection{Localhost: true}}, ""},
+		{"no connection", HostEntry{}, ""},
+		{"interface", HostEntry{PrivateInterface: "eth1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, ""},
 		{
 			"interface and private address",
-			Host{PrivateInterface: "eth1", PrivateAddress: "10.0.0.1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "10.0.0.1",
+			HostEntry{PrivateInterface: "eth1", PrivateAddress: "10.0.0.1", Conn: Connection{SSH: &SSH{Address: "192.0.2.1"}}}, "10.0.0.1",
 		},
 	} {
 		if got := test.host.Address(); got != test.want {
@@ -56,12 +56,12 @@ func TestRoles(t *testing.T) {
 	for role, want := range map[Role][2]bool{
 		RoleController: {true, false}, RoleControllerWorker: {true, true}, RoleWorker: {false, true},
 	} {
-		h := Host{Role: role}
+		h := HostEntry{Role: role}
 		if h.IsController() != want[0] || h.RunsKubelet() != want[1] {
 			t.Errorf("%s: controller %v, kubelet %v", role, h.IsController(), h.RunsKubelet())
 		}
 	}
-	c := Cluster{Hosts: []*Host{{Role: RoleWorker, Line: 1}, {Role: RoleController, Line: 2}, {Role: RoleControllerWorker, Line: 3}}}
+	c := Cluster{Hosts: []*HostEntry{{Role: RoleWorker, Line: 1}, {Role: RoleController, Line: 2}, {Role: RoleControllerWorker, Line: 3}}}
 	if cs, ws := c.Controllers(), c.Workers(); len(cs) != 2 || cs[0].Line != 2 || len(ws) != 1 || ws[0].Line != 1 {
 		t.Errorf("controllers %v, workers %v", cs, ws)
 	}
@@ -69,7 +69,7 @@ func TestRoles(t *testing.T) {
 
 func TestDataDirOrDefault(t *testing.T) {
 	for dir, want := range map[string]string{"": "/var/lib/k0s", "/srv/k0s": "/srv/k0s", "/srv//k0s/": "/srv/k0s"} {
-		if got := (&Host{DataDir: dir}).DataDirOrDefault(); got != want {
+		if got := (&HostEntry{DataDir: dir}).DataDirOrDefault(); got != want {
 			t.Errorf("%q: got %q, want %q", dir, got, want)
 		}
 	}

@@ -239,13 +239,13 @@ func (c *completion) address() {
 
 // isControllers reports whether the address belongs to one of the controllers, as it often does in a cluster with a single controller.
 func (c *completion) isControllers(address string) bool {
-	return !c.lb.CPLB && slices.ContainsFunc(c.Cluster.Controllers(), func(h *Host) bool {
+	return !c.lb.CPLB && slices.ContainsFunc(c.Cluster.Controllers(), func(h *HostEntry) bool {
 		return SameAddress(h.Address(), address) && !c.isBalancer(h)
 	})
 }
 
 // ownAddress returns the host's address like Address, but it can also be a name.
-func (h *LBHost) ownAddress() string {
+func (h *HAProxyEntry) ownAddress() string {
 	if address := h.Address(); address != "" {
 		return address
 	}
@@ -277,8 +277,8 @@ func (c *completion) machines() {
 	}
 }
 
-func (c *completion) isBalancer(h *Host) bool {
-	return slices.ContainsFunc(c.lb.Hosts, func(lb *LBHost) bool {
+func (c *completion) isBalancer(h *HostEntry) bool {
+	return slices.ContainsFunc(c.lb.Hosts, func(lb *HAProxyEntry) bool {
 		return sameMachine(lb.Conn, lb.Address(), h.Conn, h.Address())
 	})
 }

@@ -250,7 +250,7 @@ func TestNoWarningForOddNumberOfControllersInSeveralZones(t *testing.T) {
 }
 
 func TestLabels(t *testing.T) {
-	h := Host{InstallFlags: []string{"--debug", "--labels=a=b, c=d=e,broken", "--labels", "x/y=z", "--labels"}}
+	h := HostEntry{InstallFlags: []string{"--debug", "--labels=a=b, c=d=e,broken", "--labels", "x/y=z", "--labels"}}
 	got := h.Labels()
 	var pairs []string
 	for name, label := range got {

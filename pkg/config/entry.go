@@ -26,10 +26,10 @@ func shared() []string {
 }
 
 // newEntry creates the entry of a new controller. It copies the settings from the first host with the same role.
-func newEntry(hosts []*Host, nodes []*yaml.Node, ssh *SSH, role Role) *newHostEntry {
-	first := slices.IndexFunc(hosts, (*Host).IsController)
+func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newHostEntry {
+	first := slices.IndexFunc(hosts, (*HostEntry).IsController)
 	role = cmp.Or(role, hosts[first].Role)
-	model := slices.IndexFunc(hosts, func(h *Host) bool { return h.Role == role })
+	model := slices.IndexFunc(hosts, func(h *HostEntry) bool { return h.Role == role })
 	if model < 0 {
 		model = first
 	}
@@ -92,7 +92,7 @@ func address(connection *yaml.Node, ssh *SSH) {
 }
 
 // installFlags returns the flags that all hosts with the model's role have, without those that only apply to a single host.
-func (e *newHostEntry) installFlags(hosts []*Host, nodes []*yaml.Node, model int, other bool) *yaml.Node {
+func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, model int, other bool) *yaml.Node {
 	list := newMapping(0)
 	list.Kind, list.Tag = yaml.SequenceNode, "!!seq"
 	var others [][]flagItem
@@ -131,10 +131,10 @@ func (e *newHostEntry) installFlags(hosts []*Host, nodes []*yaml.Node, model int
 
 // sharedKubeletArgs returns the kubelet arguments that all hosts with the model's role have, and the model's others. It leaves out those that
 // only apply to a single host.
-func sharedKubeletArgs(hosts []*Host, model *Host) (shared, others []string) {
+func sharedKubeletArgs(hosts []*HostEntry, model *HostEntry) (shared, others []string) {
 	args, _ := KubeletArgs(model.InstallFlags)
 	for _, arg := range args {
-		lacks := func(h *Host) bool {
+		lacks := func(h *HostEntry) bool {
 			theirs, _ := KubeletArgs(h.InstallFlags)
 			return h.Role == model.Role && !slices.Contains(theirs, arg)
 		}
@@ -177,7 +177,7 @@ func flagItems(host *yaml.Node) []flagItem {
 
 // SharedFlags returns the flags of a running controller that new controllers need too. It leaves out flags that have their own
 // field, and those that only apply to this host.
-func SharedFlags(args []string, h *Host) []string {
+func SharedFlags(args []string, h *HostEntry) []string {
 	kubelet, args := KubeletArgs(args)
 	var shared []string
 	for i := 0; i < len(args); i++ {
@@ -203,7 +203,7 @@ func fieldFlags() []string {
 }
 
 // isOwn reports whether a flag only applies to this host, because it contains the host's location, address or name.
-func isOwn(flag string, h *Host) bool {
+func isOwn(flag string, h *HostEntry) bool {
 	for _, own := range []string{
 		"topology.", "failure-domain.", "kubernetes.io/hostname", "--node-ip", "--hostname-override",
 		h.Conn.Address(), h.PrivateAddress, h.Hostname,

@@ -276,19 +276,19 @@ func CheckLoadBalancer(spec string) error {
 	return err
 }
 
-func parseFlag(spec string) (*LBHost, error) {
+func parseFlag(spec string) (*HAProxyEntry, error) {
 	ssh, err := parseTarget(spec)
 	if err != nil {
 		return nil, fmt.Errorf("load balancer %q: %w", spec, err)
 	}
 	ssh.User, ssh.Port = cmp.Or(ssh.User, defaultUser), cmp.Or(ssh.Port, defaultSSHPort)
-	return &LBHost{Conn: Connection{SSH: ssh}}, nil
+	return &HAProxyEntry{Conn: Connection{SSH: ssh}}, nil
 }
 
 // flagHost is a load balancer host from the command line.
 type flagHost struct {
 	spec string
-	host *LBHost
+	host *HAProxyEntry
 }
 
 func cutLast(s, sep string) (before, after string, found bool) {

@@ -94,9 +94,9 @@ func TestInstallFlags(t *testing.T) {
 		{[]string{"--disable-components coredns"}, []string{"--disable-components", "coredns"}},
 		{[]string{`--debug --kubelet-extra-args="--v=2" --verbose`}, []string{"--debug", "--kubelet-extra-args=--v=2", "--verbose"}},
 	} {
-		host := Host{Conn: Connection{SSH: &SSH{Address: "10.10.0.2"}}, Role: RoleController}
+		host := HostEntry{Conn: Connection{SSH: &SSH{Address: "10.10.0.2"}}, Role: RoleController}
 		read := func(items []string) []string {
-			text, err := Write(&Cluster{Hosts: []*Host{&host}}, nil)
+			text, err := Write(&Cluster{Hosts: []*HostEntry{&host}}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -119,7 +119,7 @@ func TestInstallFlags(t *testing.T) {
 // Flags for k0s take precedence over the fields of the host's entry, as in k0sctl.
 func TestFlagsWithTheirOwnField(t *testing.T) {
 	f := parse(t, clusterWith("    - {role: worker, ssh: {address: w}, dataDir: /a, installFlags: [--no-taints, --enable-worker, --data-dir=/b]}\n", "{}"))
-	want := &Host{Conn: f.Cluster.Hosts[1].Conn, Role: RoleControllerWorker, NoTaints: true, DataDir: "/b", Line: 6}
+	want := &HostEntry{Conn: f.Cluster.Hosts[1].Conn, Role: RoleControllerWorker, NoTaints: true, DataDir: "/b", Line: 6}
 	if got := f.Cluster.Hosts[1]; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
 	}

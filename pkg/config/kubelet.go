@@ -42,7 +42,7 @@ func WithKubeletArgs(flags []string, more ...string) []string {
 
 // NodeName returns the name that the file gives to the host's Node, in lower case. It's empty if the Node has the machine's hostname. Like in
 // k0sctl, the field hostname doesn't change the machine's own hostname.
-func (h *Host) NodeName() string {
+func (h *HostEntry) NodeName() string {
 	args, _ := KubeletArgs(h.InstallFlags)
 	for _, arg := range args {
 		if name, found := strings.CutPrefix(arg, "--hostname-override="); found {
@@ -53,7 +53,7 @@ func (h *Host) NodeName() string {
 }
 
 // UsesCloudProvider reports whether the host's flags enable an external cloud provider.
-func (h *Host) UsesCloudProvider() bool {
+func (h *HostEntry) UsesCloudProvider() bool {
 	return slices.ContainsFunc(h.InstallFlags, func(flag string) bool {
 		name, value, hasValue := strings.Cut(flag, "=")
 		on, err := strconv.ParseBool(value)

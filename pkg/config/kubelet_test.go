@@ -36,7 +36,7 @@ func TestWithKubeletArgs(t *testing.T) {
 }
 
 func TestNodeName(t *testing.T) {
-	for want, h := range map[string]Host{
+	for want, h := range map[string]HostEntry{
 		"":     {InstallFlags: []string{"--kubelet-extra-args=--v=2"}},
 		"cp1":  {Hostname: "CP1"},
 		"prod": {InstallFlags: []string{`--kubelet-extra-args=--v=2 --hostname-override="Prod"`}},

@@ -14,7 +14,7 @@ import (
 type LoadBalancer struct {
 	Name         string
 	Address      string // the address that clients and hosts connect to, which is also k0s's spec.api.externalAddress
-	Hosts        []*LBHost
+	Hosts        []*HAProxyEntry
 	Command      string // path of a program on the user's machine that changes the load balancer; only without Hosts
 	Ports        Ports
 	Balance      string
@@ -38,7 +38,7 @@ func (lb *LoadBalancer) fields(m mapping) {
 	nestedField(m, "metadata", func(m mapping) { textField(m, "name", &lb.Name, value.loadBalancerName) })
 	nestedField(m, "spec", func(m mapping) {
 		textField(m, "address", &lb.Address, value.loadBalancerAddress)
-		listField(m, "hosts", &lb.Hosts, (*LBHost).fields)
+		listField(m, "hosts", &lb.Hosts, (*HAProxyEntry).fields)
 		textField(m, "command", &lb.Command, value.local)
 		nestedField(m, "ports", lb.Ports.fields)
 		textField(m, "balance", &lb.Balance, value.balance)
@@ -67,27 +67,27 @@ func (lb *LoadBalancer) Internal() bool { return lb.CPLB || lb.None }
 
 // HasHost reports whether one of the hosts has this address.
 func (lb *LoadBalancer) HasHost(address string) bool {
-	return slices.ContainsFunc(lb.Hosts, func(h *LBHost) bool { return SameAddress(h.Address(), address) })
+	return slices.ContainsFunc(lb.Hosts, func(h *HAProxyEntry) bool { return SameAddress(h.Address(), address) })
 }
 
-// LBHost is a machine that runs HAProxy.
-type LBHost struct {
+// HAProxyEntry is an item of spec.hosts in the LoadBalancer document.
+type HAProxyEntry struct {
 	Conn           Connection
 	PrivateAddress string
 	Line           int // line number in the file, or 0 if it comes from a flag
 }
 
-func (h *LBHost) fields(m mapping) {
+func (h *HAProxyEntry) fields(m mapping) {
 	h.Conn.fields(m)
 	textField(m, "privateAddress", &h.PrivateAddress, value.peerAddress)
 	m.check(func(f fields) { h.Line = f.line })
 }
 
 // Address returns the address that the controllers use for the host, like Host.Address.
-func (h *LBHost) Address() string { return addressOf(h.PrivateAddress, h.Conn) }
+func (h *HAProxyEntry) Address() string { return addressOf(h.PrivateAddress, h.Conn) }
 
 // SSHPort returns the host's SSH port. If the file has none, it returns the default.
-func (h *LBHost) SSHPort() int { return cmp.Or(h.Conn.port(), defaultSSHPort) }
+func (h *HAProxyEntry) SSHPort() int { return cmp.Or(h.Conn.port(), defaultSSHPort) }
 
 // Ports are the ports of a k0s control plane. They're the same on load balancers and controllers.
 type Ports struct {

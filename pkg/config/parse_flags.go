@@ -13,7 +13,7 @@ type flagWord struct {
 
 // applyInstallFlags parses the flags for `k0s install`. If a flag has its own field in the host's entry, it sets that field instead,
 // like k0sctl.
-func applyInstallFlags(f fields, h *Host, c *Cluster) {
+func applyInstallFlags(f fields, h *HostEntry, c *Cluster) {
 	var words []flagWord
 	for _, item := range f.at("installFlags").items() {
 		split, err := flagWordsOf(item.str())
@@ -49,7 +49,7 @@ func flagWordsOf(item string) ([]string, error) {
 // flagReader applies the install flags of a host.
 type flagReader struct {
 	fields  fields // the host's entry
-	host    *Host
+	host    *HostEntry
 	cluster *Cluster
 }
 
@@ -131,7 +131,7 @@ func (r flagReader) pathFlag(word flagWord, name, text string) {
 }
 
 // Labels returns the Node's labels from the host's install flags.
-func (h *Host) Labels() map[string]string {
+func (h *HostEntry) Labels() map[string]string {
 	labels := map[string]string{}
 	for i, word := range h.InstallFlags {
 		text, found := strings.CutPrefix(word, "--labels=")

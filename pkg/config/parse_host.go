@@ -10,7 +10,7 @@ import (
 )
 
 // checkFields applies the host's install flags, and checks its fields against each other.
-func (h *Host) checkFields(f fields, c *Cluster) {
+func (h *HostEntry) checkFields(f fields, c *Cluster) {
 	h.Line = f.line
 	applyInstallFlags(f, h, c)
 	if h.NoTaints && h.Role != RoleControllerWorker && h.Role != "" {
@@ -26,21 +26,21 @@ func (h *Host) checkFields(f fields, c *Cluster) {
 }
 
 // readReset reads "reset: true", with which k0sctl removes a host from the cluster.
-func (h *Host) readReset(v value) {
+func (h *HostEntry) readReset(v value) {
 	if v.boolean() {
 		h.leave = true
 		v.warn("ignoring this host: if it still belongs to the cluster, remove it with `kubectl ha-eject`")
 	}
 }
 
-func (h *Host) readWinRM(v value) {
+func (h *HostEntry) readWinRM(v value) {
 	v.expect(form{kind: formIgnored})
 	if v.present() {
 		h.leaveWindows(v)
 	}
 }
 
-func (h *Host) readOS(v value) {
+func (h *HostEntry) readOS(v value) {
 	switch s := v.str(); {
 	case strings.EqualFold(s, "windows"):
 		h.leaveWindows(v)
@@ -49,7 +49,7 @@ func (h *Host) readOS(v value) {
 	}
 }
 
-func (h *Host) leaveWindows(v value) {
+func (h *HostEntry) leaveWindows(v value) {
 	h.leave = true
 	if h.Role == RoleWorker {
 		v.warn("Windows isn't supported, so all commands leave this worker alone")

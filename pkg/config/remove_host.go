@@ -52,7 +52,7 @@ func (s Source) textWithout(data []byte, conn Connection) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	index := slices.IndexFunc(file.Cluster.entries, func(h *Host) bool { return h.Conn.key() == conn.key() })
+	index := slices.IndexFunc(file.Cluster.entries, func(h *HostEntry) bool { return h.Conn.key() == conn.key() })
 	if index < 0 {
 		return nil, nil
 	}
@@ -85,6 +85,9 @@ func withoutHost(data []byte, index int) ([]byte, error) {
 	hosts.Content = slices.Delete(hosts.Content, index, index+1)
 	for _, c := range candidates {
 		edited := slices.Concat(data[:c.from], data[c.to:])
+		if c.to == len(data) && !endsInBreak(data) {
+			edited = bytes.TrimSuffix(edited, []byte(breakOf(splitLines(data))))
+		}
 		if after, _, err := hostList("", edited); err == nil && slices.EqualFunc(before, after, sameNode) {
 			return edited, nil
 		}

@@ -38,7 +38,7 @@ func CheckTarget(text string) error {
 
 // Find returns the host for [USER@]HOST[:PORT], or nil. HOST can be the connection's address, privateAddress or hostname. If
 // several hosts have the same address, the port selects one.
-func (c *Cluster) Find(target string) *Host {
+func (c *Cluster) Find(target string) *HostEntry {
 	wanted, err := parseTarget(target)
 	if err != nil {
 		return nil

@@ -50,10 +50,10 @@ func quotedFlags(flags []string) []string {
 // key in the home directory keeps its path, with "~", because other users may have theirs in the same place. Portable doesn't
 // return host keys and flags for k0s. The result is stored in a ConfigMap, and a user who can write that must not control them (see
 // ParseConfigMap).
-func (f *File) Portable(controllers []*Host, home string) (*Cluster, *LoadBalancer) {
+func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadBalancer) {
 	c := &Cluster{Name: f.Cluster.Name, K0s: K0s{Config: f.Cluster.K0s.Config.ports()}}
 	for _, h := range controllers {
-		c.Hosts = append(c.Hosts, &Host{
+		c.Hosts = append(c.Hosts, &HostEntry{
 			Conn: h.Conn.portable(h.Address(), home), Role: h.Role, NoTaints: h.NoTaints, PrivateAddress: h.PrivateAddress,
 			DataDir: h.DataDir,
 		})
@@ -77,7 +77,7 @@ func (f *File) Portable(controllers []*Host, home string) (*Cluster, *LoadBalanc
 			address = lb.Address // without hosts, it would be a load balancer that the user manages
 		}
 		if conn := h.Conn.portable(address, home); !conn.Localhost { // localhost would be a different machine
-			lb.Hosts = append(lb.Hosts, &LBHost{Conn: conn, PrivateAddress: h.PrivateAddress})
+			lb.Hosts = append(lb.Hosts, &HAProxyEntry{Conn: conn, PrivateAddress: h.PrivateAddress})
 		}
 	}
 	return c, &lb

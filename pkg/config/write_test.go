@@ -104,7 +104,7 @@ func TestPortableHasNoLocalPathsOrSecrets(t *testing.T) {
 	if back.LoadBalancer.Ports != f.LoadBalancer.Ports || back.LoadBalancer.Address != "10.10.4.10" {
 		t.Errorf("got %+v", back.LoadBalancer)
 	}
-	addresses := func(hosts []*Host) (all []string) {
+	addresses := func(hosts []*HostEntry) (all []string) {
 		for _, h := range hosts {
 			all = append(all, h.Address())
 		}

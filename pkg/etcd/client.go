@@ -26,8 +26,8 @@ import (
 // its own Client.
 const clientURL = "https://127.0.0.1:2379"
 
-// Host is the controller on which a member runs.
-type Host interface {
+// Conn is a connection to the controller on which a member runs.
+type Conn interface {
 	ReadFile(ctx context.Context, path string) ([]byte, error)
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
@@ -40,7 +40,7 @@ type Client struct {
 
 // Connect returns a client for the member on that host. It uses the API server's client certificate from dataDir (k0s's
 // --data-dir), and verifies the member's certificate with etcd's own CA. The caller closes the client.
-func Connect(ctx context.Context, host Host, dataDir string) (*Client, error) {
+func Connect(ctx context.Context, host Conn, dataDir string) (*Client, error) {
 	tlsConfig, err := clientTLS(ctx, host, dataDir)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to etcd: %w", err)
@@ -62,7 +62,7 @@ func Connect(ctx context.Context, host Host, dataDir string) (*Client, error) {
 // Close ends the connection.
 func (c *Client) Close() error { return c.api.Close() }
 
-func clientTLS(ctx context.Context, host Host, dataDir string) (*tls.Config, error) {
+func clientTLS(ctx context.Context, host Conn, dataDir string) (*tls.Config, error) {
 	pki := path.Join(dataDir, "pki")
 	var ca, cert, key []byte
 	reading, ctx := errgroup.WithContext(ctx) // in parallel, because each file takes a round trip
@@ -95,7 +95,7 @@ func clientTLS(ctx context.Context, host Host, dataDir string) (*tls.Config, err
 
 // dialer opens the tunnel, and keeps the error if that fails.
 type dialer struct {
-	host Host
+	host Conn
 
 	mu  sync.Mutex
 	err error

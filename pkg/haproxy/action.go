@@ -42,7 +42,7 @@ func (l Line) String() string { return l.Backend + "/" + l.Slot }
 type Action struct {
 	Kind ActionKind
 	// Server is the controller that a runtime step changes.
-	Server Server
+	Server BackendServer
 	// Lines are the server lines that a runtime step changes.
 	Lines []Line
 	// Slots are the server lines to write, for ActWrite.
@@ -96,7 +96,7 @@ func describeLines(lines []Line, backends []Backend) string {
 	return strings.Join(texts, ", ")
 }
 
-func serverLabel(s Server) string {
+func serverLabel(s BackendServer) string {
 	switch {
 	case s.Address.IsValid() && s.Name != "" && s.Name != s.Address.String():
 		return fmt.Sprintf("%s (%s)", s.Name, s.Address)

@@ -38,7 +38,7 @@ func adopt(t testing.TB, cur *Current, unrelated ...string) (*Adoption, error) {
 }
 
 // adoptSections replaces the sections like a caller would: adopt, fit the spec, render, replace.
-func adoptSections(t *testing.T, cfg []byte, spec Spec, servers []Server) (*Adoption, []byte) {
+func adoptSections(t *testing.T, cfg []byte, spec Spec, servers []BackendServer) (*Adoption, []byte) {
 	t.Helper()
 	adoption, err := adopt(t, current(t, cfg, Others{}))
 	if err != nil {
@@ -158,7 +158,7 @@ backend join_servers
 	server three [fd00::3]:9443 check weight 0`
 
 func TestAdoptReplacesHandMadeSections(t *testing.T) {
-	adoption, replaced := adoptSections(t, []byte(handMade), testSpec(), []Server{
+	adoption, replaced := adoptSections(t, []byte(handMade), testSpec(), []BackendServer{
 		{"cp1", addr("10.0.0.1"), true}, {"cp2", addr("10.0.0.2"), false}, {"three", addr("fd00::3"), false},
 	})
 	golden.File(t, "testdata/adopt/hand-made.cfg", string(replaced))

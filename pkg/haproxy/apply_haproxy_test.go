@@ -63,12 +63,12 @@ func (l *timedLog) String() string {
 	return l.text.String()
 }
 
-func realHost(n int) Server {
-	return Server{Name: fmt.Sprintf("cp%d", n), Address: addr(fmt.Sprintf("127.0.1.%d", n)), Active: true}
+func realHost(n int) BackendServer {
+	return BackendServer{Name: fmt.Sprintf("cp%d", n), Address: addr(fmt.Sprintf("127.0.1.%d", n)), Active: true}
 }
 
-func realHosts(numbers ...int) []Server {
-	var servers []Server
+func realHosts(numbers ...int) []BackendServer {
+	var servers []BackendServer
 	for _, n := range numbers {
 		servers = append(servers, realHost(n))
 	}
@@ -186,7 +186,7 @@ func (h *realHAProxy) current() *Current {
 	return cur
 }
 
-func (h *realHAProxy) plan(servers []Server) *Plan {
+func (h *realHAProxy) plan(servers []BackendServer) *Plan {
 	h.t.Helper()
 	plan, err := MakePlan(h.current(), Desired{Servers: servers})
 	h.must(err)
@@ -202,14 +202,14 @@ func (h *realHAProxy) stop() {
 	<-h.exited
 }
 
-func (h *realHAProxy) apply(servers []Server) {
+func (h *realHAProxy) apply(servers []BackendServer) {
 	h.t.Helper()
 	h.must(h.Apply(h.t.Context(), h.plan(servers)))
 	h.check(servers)
 }
 
 // check fails the test if HAProxy isn't up to date, or if a server isn't up.
-func (h *realHAProxy) check(servers []Server) {
+func (h *realHAProxy) check(servers []BackendServer) {
 	h.t.Helper()
 	if rest := h.plan(servers); !rest.Empty() {
 		h.t.Errorf("remaining changes: %s", strings.Join(rest.Lines(), "\n"))
@@ -226,7 +226,7 @@ func (h *realHAProxy) check(servers []Server) {
 		var got, want []string
 		for _, s := range up[backend.Name] {
 			got = append(got, fmt.Sprintf("%s:%d", s.Address, s.Port))
-			i := slices.IndexFunc(servers, func(server Server) bool { return server.Address == s.Address })
+			i := slices.IndexFunc(servers, func(server BackendServer) bool { return server.Address == s.Address })
 			if i >= 0 && s.Slot != servers[i].Name && !neutral(s.Slot) {
 				h.t.Errorf("%s: %s uses the server line of %s", backend.Name, servers[i].Name, s.Slot)
 			}
@@ -248,7 +248,7 @@ func (h *realHAProxy) check(servers []Server) {
 }
 
 // checkServers compares the file and the process with the servers, without using a plan.
-func (h *realHAProxy) checkServers(servers []Server) {
+func (h *realHAProxy) checkServers(servers []BackendServer) {
 	h.t.Helper()
 	cur := h.current()
 	w := &world{spec: h.spec, file: cur.Config, running: cur.Running, runtime: cur.Runtime, parsed: map[string]Current{}}
@@ -320,7 +320,7 @@ func TestHAProxyChangesServersUnderLoadWithoutReload(t *testing.T) {
 	pid := h.pid()
 	end := h.load()
 	defer end()
-	for _, servers := range [][]Server{
+	for _, servers := range [][]BackendServer{
 		realHosts(1, 2), realHosts(1, 2, 3), realHosts(2, 3), realHosts(2), realHosts(2, 3), realHosts(1), realHosts(3), realHosts(1, 2, 3),
 	} {
 		h.apply(servers)
@@ -465,7 +465,7 @@ func (h *realHAProxy) startWith(cfg string) {
 }
 
 // takeOver adds the block for clients that connect to this address, and replaces the sections that forward to these servers.
-func (h *realHAProxy) takeOver(address string, servers ...Server) {
+func (h *realHAProxy) takeOver(address string, servers ...BackendServer) {
 	h.t.Helper()
 	cur := h.current()
 	cluster := Cluster{Ports: h.spec.Ports, Addresses: []netip.Addr{addr(address)}}
@@ -504,7 +504,7 @@ backend staging_masters
     server stg1 127.0.1.1:%d check
 `, h.spec.Ports.KubeAPI, other))
 	end := h.load()
-	h.takeOver("192.0.2.10", Server{Name: "cp1", Address: addr("192.0.2.1"), Active: true})
+	h.takeOver("192.0.2.10", BackendServer{Name: "cp1", Address: addr("192.0.2.1"), Active: true})
 	end()
 }
 

@@ -60,7 +60,7 @@ func (o Options) withDefaults() Options {
 // Balancer reads and changes one HAProxy. It isn't safe for concurrent use. Several Balancers can change the same HAProxy,
 // because each one takes the lock on its host.
 type Balancer struct {
-	machine Machine
+	machine Conn
 	service Service
 	spec    Spec
 	options Options
@@ -76,7 +76,7 @@ type Balancer struct {
 }
 
 // NewBalancer returns a Balancer that configures HAProxy on a machine according to spec.
-func NewBalancer(machine Machine, service Service, spec Spec, options Options) *Balancer {
+func NewBalancer(machine Conn, service Service, spec Spec, options Options) *Balancer {
 	spec = spec.WithDefaults()
 	return &Balancer{
 		machine: machine, service: service, spec: spec, options: options.withDefaults(),

@@ -31,7 +31,7 @@ func fastChecks(file string) string {
 }
 
 // through returns another Balancer for this HAProxy, which uses the given machine.
-func (h *realHAProxy) through(machine Machine) *Balancer {
+func (h *realHAProxy) through(machine Conn) *Balancer {
 	return NewBalancer(machine, h, h.spec, h.options)
 }
 
@@ -226,7 +226,7 @@ func TestApplyDoesNotWaitIfNoServerIsUp(t *testing.T) {
 	h := newReal(t)
 	h.must(h.Apply(t.Context(), h.plan(realHosts(4))))
 	h.await(func(r *Runtime) bool { return !slices.ContainsFunc(r.Servers, ServerState.Up) })
-	servers := []Server{{Name: "cp6", Address: addr("fd00:10::6"), Active: true}}
+	servers := []BackendServer{{Name: "cp6", Address: addr("fd00:10::6"), Active: true}}
 	h.must(h.Apply(t.Context(), h.plan(servers)))
 	h.checkServers(servers)
 }

@@ -183,7 +183,7 @@ func TestHealthChecksDetectUnreadyServers(t *testing.T) {
 			spec.Ports, spec.Bind = freePorts(t), addr("127.0.0.1")
 			one := startFakeController(t, files, "127.0.0.2", spec.Ports)
 			two := startFakeController(t, files, "127.0.0.3", spec.Ports)
-			slots := NewSlots([]Server{
+			slots := NewSlots([]BackendServer{
 				{Name: "one", Address: addr(one.address), Active: true},
 				{Name: "two", Address: addr(two.address), Active: true},
 			}, 1)

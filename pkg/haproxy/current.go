@@ -119,11 +119,11 @@ func (c *Current) Loaded() bool {
 }
 
 // Servers returns the state of the controller's servers in all managed backends.
-func (c *Current) Servers(server Server) []ServerState {
+func (c *Current) Servers(server BackendServer) []ServerState {
 	return c.Runtime.servers(c.Spec, server)
 }
 
-func (r *Runtime) servers(spec Spec, server Server) []ServerState {
+func (r *Runtime) servers(spec Spec, server BackendServer) []ServerState {
 	spec.Check = CheckReadyz // HAProxy keeps KubeAPIOpenBackend until it reloads, even if the spec no longer has it
 	var servers []ServerState
 	for _, backend := range spec.Backends() {
@@ -138,7 +138,7 @@ func (r *Runtime) servers(spec Spec, server Server) []ServerState {
 
 // NotUp returns a line for each active server that's down, not checked yet or missing in one of the backends. states are the servers
 // of the running process.
-func NotUp(backends []string, states []ServerState, servers []Server) []string {
+func NotUp(backends []string, states []ServerState, servers []BackendServer) []string {
 	var lines []string
 	for _, server := range servers {
 		if !server.Active {

@@ -68,7 +68,7 @@ func (b *Balancer) ServersUp(ctx context.Context) (map[string][]ServerState, err
 }
 
 // WaitUp waits until every active server is up in every managed backend. After the timeout, the error lists the others.
-func (b *Balancer) WaitUp(ctx context.Context, servers []Server, timeout time.Duration) error {
+func (b *Balancer) WaitUp(ctx context.Context, servers []BackendServer, timeout time.Duration) error {
 	var lines []string
 	err := b.poll(ctx, time.Now().Add(timeout), func() (bool, error) {
 		runtime, err := b.runtime(ctx)

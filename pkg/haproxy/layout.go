@@ -9,12 +9,12 @@ import (
 // assignSlots assigns the servers to the slots of a block, and frees the slots of all other addresses. A server that has a slot
 // keeps it. The others get free slots, preferably one with their name. The result has at least count slots, or more if the
 // servers need them.
-func assignSlots(slots []Slot, servers []Server, count int) []Slot {
+func assignSlots(slots []Slot, servers []BackendServer, count int) []Slot {
 	placed := make([]Slot, 0, len(slots))
 	for i, slot := range slots {
 		slot.Index = i
 		duplicate := slices.ContainsFunc(placed, func(s Slot) bool { return s.Used() && s.Address == slot.Address })
-		if slot.Used() && (duplicate || !slices.ContainsFunc(servers, func(s Server) bool {
+		if slot.Used() && (duplicate || !slices.ContainsFunc(servers, func(s BackendServer) bool {
 			return s.Address == slot.Address
 		})) {
 			slot = Slot{Index: i, Name: SpareName(i)}
@@ -24,7 +24,7 @@ func assignSlots(slots []Slot, servers []Server, count int) []Slot {
 	for i := len(placed); i < max(count, len(servers)); i++ {
 		placed = append(placed, Slot{Index: i, Name: SpareName(i)})
 	}
-	var waiting []Server
+	var waiting []BackendServer
 	for _, server := range servers {
 		i := slices.IndexFunc(placed, func(s Slot) bool { return s.Address == server.Address })
 		if i < 0 {

@@ -188,7 +188,7 @@ func TestSpecValidation(t *testing.T) {
 }
 
 func TestNewSlots(t *testing.T) {
-	servers := []Server{{Name: "slot2", Address: addr("10.0.0.1"), Active: true}, {Name: "b", Address: addr("10.0.0.2")}}
+	servers := []BackendServer{{Name: "slot2", Address: addr("10.0.0.1"), Active: true}, {Name: "b", Address: addr("10.0.0.2")}}
 	got := NewSlots(servers, 2)
 	want := []Slot{
 		{0, "slot2", addr("10.0.0.1"), true}, {1, "b", addr("10.0.0.2"), false}, {Index: 2, Name: "slot3"},

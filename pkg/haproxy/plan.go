@@ -14,7 +14,7 @@ import (
 type Desired struct {
 	// Servers are all controllers that should have a server line. Only active ones receive traffic. Controllers that aren't in
 	// the list are removed.
-	Servers []Server
+	Servers []BackendServer
 	// Adoption makes the managed block replace the user's own sections for the control plane. If it's nil, no other section may use
 	// their ports, unless there's a block already.
 	Adoption *Adoption
@@ -177,10 +177,10 @@ func (d Desired) validate() error {
 	return errors.Join(errs...)
 }
 
-func (d Desired) find(address netip.Addr) (Server, bool) {
-	i := slices.IndexFunc(d.Servers, func(s Server) bool { return s.Address == address })
+func (d Desired) find(address netip.Addr) (BackendServer, bool) {
+	i := slices.IndexFunc(d.Servers, func(s BackendServer) bool { return s.Address == address })
 	if i < 0 {
-		return Server{}, false
+		return BackendServer{}, false
 	}
 	return d.Servers[i], true
 }
@@ -207,7 +207,7 @@ func (p *planner) load(runtime *Runtime) {
 // healthy yet. But the plan waits for them before it removes others, and Apply checks again before it removes one.
 func (p *planner) refuseLast() error {
 	for _, backend := range p.spec.Backends() {
-		var removed Server
+		var removed BackendServer
 		stays := false
 		for _, s := range p.running[backend.Name] {
 			server, known := p.want.find(s.Address)
@@ -216,13 +216,13 @@ func (p *planner) refuseLast() error {
 			case known && server.Active && s.Port == backend.Port:
 				stays = true
 			default:
-				removed = Server{Name: s.Slot, Address: s.Address}
+				removed = BackendServer{Name: s.Slot, Address: s.Address}
 			}
 		}
 		if !removed.Address.IsValid() || stays {
 			continue
 		}
-		added := slices.ContainsFunc(p.want.Servers, func(server Server) bool {
+		added := slices.ContainsFunc(p.want.Servers, func(server BackendServer) bool {
 			return server.Active && !slices.ContainsFunc(p.running[backend.Name], func(s ServerState) bool {
 				return s.Address == server.Address && s.Port == backend.Port && s.Admin == Ready
 			})
@@ -344,14 +344,14 @@ func (p *planner) full() bool {
 // serversForReload lists the servers to write before a reload: the desired ones and those that currently receive traffic. Only
 // the latter are enabled, so that no unchecked server receives traffic. If no server receives traffic, all that should be active
 // are enabled.
-func (p *planner) serversForReload() []Server {
+func (p *planner) serversForReload() []BackendServer {
 	ready := p.receivingTraffic()
 	servers := slices.Clone(p.want.Servers)
 	if len(ready) == 0 {
 		return servers
 	}
 	for i, s := range servers {
-		servers[i].Active = slices.ContainsFunc(ready, func(r Server) bool { return r.Address == s.Address })
+		servers[i].Active = slices.ContainsFunc(ready, func(r BackendServer) bool { return r.Address == s.Address })
 	}
 	for _, r := range ready {
 		if _, ok := p.want.find(r.Address); !ok {
@@ -364,8 +364,8 @@ func (p *planner) serversForReload() []Server {
 
 // receivingTraffic lists the controllers that are ready in every backend that has ready servers. If there are none, it lists
 // those that are ready in any backend.
-func (p *planner) receivingTraffic() []Server {
-	var all, some []Server
+func (p *planner) receivingTraffic() []BackendServer {
+	var all, some []BackendServer
 	counts := map[netip.Addr]int{}
 	backends := 0
 	for _, backend := range p.spec.Backends() {
@@ -376,7 +376,7 @@ func (p *planner) receivingTraffic() []Server {
 			}
 			seen[s.Address] = true
 			if counts[s.Address]++; counts[s.Address] == 1 {
-				some = append(some, Server{Name: s.Slot, Address: s.Address, Active: true})
+				some = append(some, BackendServer{Name: s.Slot, Address: s.Address, Active: true})
 			}
 		}
 		if len(seen) > 0 {
@@ -394,8 +394,8 @@ func (p *planner) receivingTraffic() []Server {
 	return all
 }
 
-func freeName(name string, servers []Server) string {
-	for slices.ContainsFunc(servers, func(s Server) bool { return s.Name == name }) {
+func freeName(name string, servers []BackendServer) string {
+	for slices.ContainsFunc(servers, func(s BackendServer) bool { return s.Name == name }) {
 		name += "-old"
 	}
 	return name
@@ -443,14 +443,14 @@ func (p *planner) addServers() {
 // removal is a server that isn't desired or isn't active. ready has its lines that are ready, serving those that aren't in
 // maintenance, and foreign those whose address belongs to no desired server.
 type removal struct {
-	server                  Server
+	server                  BackendServer
 	ready, serving, foreign []Line
 }
 
 // toRemove lists all servers that no active controller uses.
 func (p *planner) toRemove() []*removal {
 	var removals []*removal
-	of := func(server Server) *removal {
+	of := func(server BackendServer) *removal {
 		i := slices.IndexFunc(removals, func(l *removal) bool { return l.server.Address == server.Address })
 		if i < 0 {
 			i, removals = len(removals), append(removals, &removal{server: server})
@@ -466,7 +466,7 @@ func (p *planner) toRemove() []*removal {
 				continue
 			}
 			if !claimed {
-				server = Server{Name: s.Slot, Address: s.Address}
+				server = BackendServer{Name: s.Slot, Address: s.Address}
 			}
 			l, line := of(server), lineOf(s, backend)
 			if s.Admin == Ready {
@@ -503,7 +503,7 @@ func (p *planner) claims(backend Backend, s ServerState) bool {
 }
 
 // slotOf finds the slot of a desired server. If the server has none, it takes a free one. The result is -1 if none is free.
-func (p *planner) slotOf(backend Backend, server Server) (i int, taken bool) {
+func (p *planner) slotOf(backend Backend, server BackendServer) (i int, taken bool) {
 	running := p.running[backend.Name]
 	i = slices.IndexFunc(running, func(s ServerState) bool { return s.Address == server.Address && p.claims(backend, s) })
 	if i >= 0 {
@@ -517,7 +517,7 @@ func (p *planner) slotOf(backend Backend, server Server) (i int, taken bool) {
 
 // freeSlot finds a slot in maintenance that no desired server uses. It prefers a slot with the server's own name, then neutral
 // names: first the slot that the server has in the file, then an unused one. The result is -1 if there's none.
-func (p *planner) freeSlot(backend Backend, server Server) int {
+func (p *planner) freeSlot(backend Backend, server BackendServer) int {
 	running := p.running[backend.Name]
 	inFile := slices.IndexFunc(p.slots, func(s Slot) bool { return s.Address == server.Address })
 	best, bestRank := -1, 0
@@ -590,7 +590,7 @@ func describeSlots(slots []Slot) string {
 }
 
 // add plans a runtime step, unless it has no server lines.
-func (p *planner) add(kind ActionKind, server Server, lines []Line) {
+func (p *planner) add(kind ActionKind, server BackendServer, lines []Line) {
 	if len(lines) > 0 {
 		p.Actions = append(p.Actions, Action{Kind: kind, Server: server, Lines: lines,
 			Text: describeLines(lines, p.spec.Backends())})

@@ -16,12 +16,12 @@ func planSpec() Spec {
 }
 
 // host returns the nth controller.
-func host(n int, active bool) Server {
-	return Server{Name: fmt.Sprintf("cp%d", n), Address: netip.AddrFrom4([4]byte{10, 10, byte(n), 2}), Active: active}
+func host(n int, active bool) BackendServer {
+	return BackendServer{Name: fmt.Sprintf("cp%d", n), Address: netip.AddrFrom4([4]byte{10, 10, byte(n), 2}), Active: active}
 }
 
-func hosts(numbers ...int) []Server {
-	var servers []Server
+func hosts(numbers ...int) []BackendServer {
+	var servers []BackendServer
 	for _, n := range numbers {
 		servers = append(servers, host(n, true))
 	}
@@ -29,7 +29,7 @@ func hosts(numbers ...int) []Server {
 }
 
 // newWorld starts an HAProxy with these servers.
-func newWorld(t *testing.T, spec Spec, servers ...Server) *world {
+func newWorld(t *testing.T, spec Spec, servers ...BackendServer) *world {
 	t.Helper()
 	const user = "global\n    log /dev/log local0\ndefaults\n    log global\n"
 	file, err := ReplaceBlock([]byte(user), Render(spec, NewSlots(servers, spec.Spares)))
@@ -42,7 +42,7 @@ func newWorld(t *testing.T, spec Spec, servers ...Server) *world {
 }
 
 // set changes the state of the server lines with this address. A new address takes the first unused line.
-func (w *world) set(server Server, state AdminState) {
+func (w *world) set(server BackendServer, state AdminState) {
 	for _, backend := range w.spec.Backends() {
 		has := func(address netip.Addr) int {
 			return slices.IndexFunc(w.runtime.Servers, func(s ServerState) bool {
@@ -120,13 +120,13 @@ func TestPlanTruthTable(t *testing.T) {
 			}
 			cp1, cp2 := host(1, true), host(2, c.inFile == "enabled")
 			if c.inFile != "absent" {
-				slots := assignSlots(w.current(t).Slots, []Server{cp1, cp2}, 0)
+				slots := assignSlots(w.current(t).Slots, []BackendServer{cp1, cp2}, 0)
 				var err error
 				if w.file, err = ReplaceBlock(w.file, Render(w.spec, slots)); err != nil {
 					t.Fatal(err)
 				}
 			}
-			want := Desired{Servers: []Server{cp1}}
+			want := Desired{Servers: []BackendServer{cp1}}
 			if c.desired != "absent" {
 				want.Servers = append(want.Servers, host(2, c.desired == "active"))
 			}
@@ -158,14 +158,14 @@ func TestPlanReloadsOnlyIfNecessary(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(t *testing.T, w *world)
-		want   []Server
+		want   []BackendServer
 		reason string // why it reloads; empty if it doesn't
 	}{
 		{"nothing differs", nil, hosts(1, 2), ""},
 		{"a controller joins", nil, hosts(1, 2, 3), ""},
 		{"a controller is removed", nil, hosts(2), ""},
 		{"a controller is replaced", nil, hosts(1, 3), ""},
-		{"a name differs", nil, []Server{{Name: "other", Address: host(1, true).Address, Active: true}, host(2, true)}, ""},
+		{"a name differs", nil, []BackendServer{{Name: "other", Address: host(1, true).Address, Active: true}, host(2, true)}, ""},
 		{"a different number of spares", func(_ *testing.T, w *world) { w.spec.Spares = 5 }, hosts(1, 2), ""},
 		{"a different check", func(_ *testing.T, w *world) { w.spec.Check = CheckTLS }, hosts(1, 2), "settings"},
 		{"a different port", func(_ *testing.T, w *world) { w.spec.Ports.KubeAPI = 7443 }, hosts(1, 2), "settings"},
@@ -261,10 +261,10 @@ func TestPlanRefusesUnsafeChanges(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(w *world)
-		want   []Server
+		want   []BackendServer
 		is     func(error) bool
 	}{
-		{"without active server", nil, []Server{host(1, false)}, func(err error) bool { return errors.Is(err, ErrNoActiveServer) }},
+		{"without active server", nil, []BackendServer{host(1, false)}, func(err error) bool { return errors.Is(err, ErrNoActiveServer) }},
 		{"without servers", nil, nil, func(err error) bool { return errors.Is(err, ErrNoActiveServer) }},
 		{"if it removes the last healthy server", func(w *world) {
 			for i := range w.runtime.Servers {
@@ -276,13 +276,13 @@ func TestPlanRefusesUnsafeChanges(t *testing.T) {
 			last, ok := errors.AsType[*LastServerError](err)
 			return ok && last.Backend == KonnectivityBackend && strings.Contains(last.Server, "10.10.1.2")
 		}},
-		{"with a duplicate address", nil, []Server{host(1, true), {Name: "b", Address: host(1, true).Address}}, func(err error) bool {
+		{"with a duplicate address", nil, []BackendServer{host(1, true), {Name: "b", Address: host(1, true).Address}}, func(err error) bool {
 			return strings.Contains(err.Error(), "both have the address 10.10.1.2")
 		}},
-		{"with a duplicate name", nil, []Server{host(1, true), {Name: "cp1", Address: host(2, true).Address}}, func(err error) bool {
+		{"with a duplicate name", nil, []BackendServer{host(1, true), {Name: "cp1", Address: host(2, true).Address}}, func(err error) bool {
 			return strings.Contains(err.Error(), "name")
 		}},
-		{"without address", nil, []Server{host(1, true), {Name: "b"}}, func(err error) bool {
+		{"without address", nil, []BackendServer{host(1, true), {Name: "b"}}, func(err error) bool {
 			return strings.Contains(err.Error(), "isn't a valid address")
 		}},
 		{"if the user's part of the file uses one of our ports", func(w *world) {
@@ -398,14 +398,14 @@ func keepsReady(t *testing.T, before, after *world, a Action) {
 	}
 }
 
-func randomServers(random *rand.Rand) []Server {
-	var servers []Server
+func randomServers(random *rand.Rand) []BackendServer {
+	var servers []BackendServer
 	for n := range 6 {
 		if random.IntN(2) == 0 {
 			servers = append(servers, host(n+1, random.IntN(4) > 0))
 		}
 	}
-	if !slices.ContainsFunc(servers, func(s Server) bool { return s.Active }) {
+	if !slices.ContainsFunc(servers, func(s BackendServer) bool { return s.Active }) {
 		servers = append(servers, host(7, true))
 	}
 	return servers

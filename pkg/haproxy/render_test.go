@@ -11,8 +11,8 @@ import (
 func addr(text string) netip.Addr { return netip.MustParseAddr(text) }
 
 // guideServers returns the controllers in k0s's HAProxy guide.
-func guideServers() []Server {
-	return []Server{
+func guideServers() []BackendServer {
+	return []BackendServer{
 		{Name: "k0s-ch-sion-1", Address: addr("10.10.0.2"), Active: true},
 		{Name: "k0s-at-vie-1", Address: addr("10.10.1.2"), Active: true},
 		{Name: "k0s-de-fra-1", Address: addr("10.10.2.2"), Active: true},
@@ -37,9 +37,9 @@ func renderCases() []renderCase {
 		return spec
 	}
 	three := guideServers()
-	five := append(guideServers(), Server{Name: "cp4", Address: addr("10.10.3.2"), Active: true},
-		Server{Name: "cp5", Address: addr("10.10.4.2")})
-	ipv6 := []Server{
+	five := append(guideServers(), BackendServer{Name: "cp4", Address: addr("10.10.3.2"), Active: true},
+		BackendServer{Name: "cp5", Address: addr("10.10.4.2")})
+	ipv6 := []BackendServer{
 		{Name: "cp1", Address: addr("fd00:10::2"), Active: true},
 		{Name: "cp2", Address: addr("::ffff:10.10.1.2"), Active: true},
 	}

@@ -32,7 +32,7 @@ const prompt = "\n> "
 // runtimeSocket uses HAProxy's runtime API. Each exchange opens a connection and sends all commands at once. So it takes a single
 // round trip over SSH, and no state remains between exchanges.
 type runtimeSocket struct {
-	machine Machine
+	machine Conn
 	path    string
 	// byCommand is set after a direct connection has failed. Usually that's because the SSH user isn't root, while commands run
 	// as root through sudo.

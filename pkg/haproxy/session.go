@@ -15,7 +15,7 @@ var errRestarted = errors.New("HAProxy was restarted in the meantime")
 
 // NotCheckedError says that a server didn't pass its health check in time. It receives no traffic.
 type NotCheckedError struct {
-	Server Server
+	Server BackendServer
 	// Lines has the result of the check for each server line.
 	Lines []string
 }
@@ -121,7 +121,7 @@ func (s *session) setAddress(ctx context.Context, lines []Line, address netip.Ad
 }
 
 // awaitChecked waits until every server line has passed a check.
-func (s *session) awaitChecked(ctx context.Context, server Server, lines []Line, deadline time.Time) error {
+func (s *session) awaitChecked(ctx context.Context, server BackendServer, lines []Line, deadline time.Time) error {
 	var missing []string
 	err := s.poll(ctx, deadline, func() (bool, error) {
 		runtime, err := s.state(ctx)
@@ -143,7 +143,7 @@ func (s *session) awaitChecked(ctx context.Context, server Server, lines []Line,
 }
 
 // refuseLastServer returns an error if no other server of the backend would receive traffic without these lines.
-func (s *session) refuseLastServer(ctx context.Context, server Server, lines []Line) error {
+func (s *session) refuseLastServer(ctx context.Context, server BackendServer, lines []Line) error {
 	runtime, err := s.state(ctx)
 	if err != nil {
 		return err

@@ -79,8 +79,8 @@ type Spec struct {
 	NoLog bool
 }
 
-// Server is a controller. It has one server line in each backend.
-type Server struct {
+// BackendServer is a controller as HAProxy sees it. It has one server line in each backend.
+type BackendServer struct {
 	Name    string
 	Address netip.Addr
 	// Active says that the server should receive traffic.
@@ -183,7 +183,7 @@ func neutral(name string) bool {
 }
 
 // NewSlots returns the slots of a new block: first the servers in their order, then unused ones.
-func NewSlots(servers []Server, spares int) []Slot {
+func NewSlots(servers []BackendServer, spares int) []Slot {
 	slots := make([]Slot, 0, len(servers)+spares)
 	names := map[string]bool{}
 	for i, server := range servers {

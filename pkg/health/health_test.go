@@ -20,12 +20,12 @@ var now = time.Date(2026, 12, 22, 12, 0, 0, 0, time.UTC)
 
 const day = 24 * time.Hour
 
-func controller(i int) haproxy.Server {
-	return haproxy.Server{Name: fmt.Sprintf("cp%d", i), Address: netip.AddrFrom4([4]byte{10, 10, byte(i), 2}), Active: true}
+func controller(i int) haproxy.BackendServer {
+	return haproxy.BackendServer{Name: fmt.Sprintf("cp%d", i), Address: netip.AddrFrom4([4]byte{10, 10, byte(i), 2}), Active: true}
 }
 
 // balancer returns an HAProxy that has a healthy server for each of these controllers.
-func balancer(controllers ...haproxy.Server) LoadBalancer {
+func balancer(controllers ...haproxy.BackendServer) LoadBalancer {
 	spec := haproxy.Spec{Ports: haproxy.Ports{KubeAPI: 6443, Konnectivity: 8132, ControllerJoin: 9443}}.WithDefaults()
 	lb := LoadBalancer{Host: "lb1", Expires: now.Add(341 * day), Running: true, Backends: spec.BackendNames()}
 	for _, backend := range spec.Backends() {
@@ -79,7 +79,7 @@ func forwarding(except map[int][]int) Forwarding {
 
 // TestRows shows what users read in each situation.
 func TestRows(t *testing.T) {
-	three := []haproxy.Server{controller(1), controller(2), controller(3)}
+	three := []haproxy.BackendServer{controller(1), controller(2), controller(3)}
 	down := balancer(three...)
 	for i := range down.Servers {
 		if s := &down.Servers[i]; s.Slot == "cp3" {
@@ -117,7 +117,7 @@ func TestRows(t *testing.T) {
 		return kube.SyncerStatus{LoadBalancer: "10.10.4.10:22", Result: result, Message: message, Since: metav1.NewTime(now.Add(-2 * time.Hour))}
 	}
 	const gigabyte = 1 << 30
-	different := Membership{File: "cluster.yaml", Flags: " -f cluster.yaml", Hosts: []Host{
+	different := Membership{File: "cluster.yaml", Flags: " -f cluster.yaml", Hosts: []ControllerState{
 		{Name: "cp1", Joined: true},
 		{Name: "new", Address: "10.10.2.2"},
 		{Name: "learner", Address: "10.10.3.2", Member: etcd.Member{ID: 3, Learner: true}, EtcdData: true},
@@ -170,13 +170,13 @@ func TestRows(t *testing.T) {
 		{"no Nodes", Nodes(nil, members)},
 		{"Nodes can't be listed", Nodes(nil, members).Unless(nil, errors.New(`nodes is forbidden: User "anna" cannot list resource "nodes"`))},
 
-		{"healthy hosts", Machines([]Machine{{Name: "cp1", DiskFree: 12 * gigabyte}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
-		{"a full disk", Machines([]Machine{{Name: "cp1", DiskFree: gigabyte / 2}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
-		{"a wrong clock", Machines([]Machine{{Name: "cp1"}, {Name: "cp2"}, {Name: "cp3", ClockOffset: time.Minute}})},
+		{"healthy hosts", Machines([]MachineState{{Name: "cp1", DiskFree: 12 * gigabyte}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
+		{"a full disk", Machines([]MachineState{{Name: "cp1", DiskFree: gigabyte / 2}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
+		{"a wrong clock", Machines([]MachineState{{Name: "cp1"}, {Name: "cp2"}, {Name: "cp3", ClockOffset: time.Minute}})},
 
 		{"no control plane yet", Machines(nil, Membership{New: true, File: "cluster.yaml"}.Problems()...)},
 		{"hosts that aren't members, and a member that isn't in the file", Machines(nil, different.Problems()...)},
-		{"a removed host in the ConfigMap", Machines(nil, Membership{Hosts: []Host{{Name: "cp9", Address: "10.10.9.2"}}}.Problems()...)},
+		{"a removed host in the ConfigMap", Machines(nil, Membership{Hosts: []ControllerState{{Name: "cp9", Address: "10.10.9.2"}}}.Problems()...)},
 
 		{"the syncer is running", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, now)},
 		{"the syncer has a problem", Syncer([]kube.SyncerStatus{status("error", "no route to host")}, now)},

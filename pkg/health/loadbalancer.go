@@ -22,7 +22,7 @@ type LoadBalancer struct {
 
 // LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others. If the
 // controllers aren't known, it only checks whether HAProxy is running. file is the cluster file in suggested commands, if there's one.
-func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.Server, now time.Time, file string) Row {
+func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time, file string) Row {
 	row := Row{ID: "load-balancers", Title: "Load balancers"}
 	repair := "To repair it, run:\n  kubectl ha-init -f FILE"
 	if file != "" {
@@ -55,9 +55,9 @@ func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.Server, now t
 }
 
 // compareServers finds controllers that receive no traffic, and servers that aren't controllers.
-func (r *Row) compareServers(b LoadBalancer, controllers []haproxy.Server, repair string) {
+func (r *Row) compareServers(b LoadBalancer, controllers []haproxy.BackendServer, repair string) {
 	for _, c := range controllers {
-		lines := haproxy.NotUp(b.Backends, b.Servers, []haproxy.Server{c})
+		lines := haproxy.NotUp(b.Backends, b.Servers, []haproxy.BackendServer{c})
 		switch {
 		case len(lines) == 0:
 		case !slices.ContainsFunc(b.Servers, func(s haproxy.ServerState) bool { return s.Address == c.Address }):
@@ -76,7 +76,7 @@ func (r *Row) compareServers(b LoadBalancer, controllers []haproxy.Server, repai
 	}
 	var leftovers []netip.Addr
 	for _, s := range b.Servers {
-		known := slices.ContainsFunc(controllers, func(c haproxy.Server) bool { return c.Address == s.Address })
+		known := slices.ContainsFunc(controllers, func(c haproxy.BackendServer) bool { return c.Address == s.Address })
 		if !known && !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend) &&
 			!slices.Contains(leftovers, s.Address) {
 			leftovers = append(leftovers, s.Address)

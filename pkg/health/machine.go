@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Machine is the state of a host, apart from what runs on it.
-type Machine struct {
+// MachineState is the state of a host, apart from what runs on it.
+type MachineState struct {
 	Name             string
 	ClockOffset      time.Duration // its clock minus ours
 	ClockOffsetError time.Duration // maximum error of ClockOffset
@@ -19,12 +19,12 @@ type Machine struct {
 const minDiskFree = 1 << 30
 
 // Machines returns the health of the hosts. They can have other problems, such as those from Membership.
-func Machines(machines []Machine, others ...string) Row {
+func Machines(machines []MachineState, others ...string) Row {
 	row := Row{ID: "hosts", Title: "Hosts", Problems: others}
 	for _, err := range CheckClocks(machines) {
 		row.problem("%v", err)
 	}
-	least := Machine{}
+	least := MachineState{}
 	for _, m := range machines {
 		if m.DiskFree == 0 {
 			continue
@@ -54,12 +54,12 @@ func gigabytes(n int64) string { return fmt.Sprintf("%.1f GB", float64(n)/1e9) }
 const maxClockOffset = 5 * time.Second
 
 // CheckClocks compares all clocks with the median one, so this machine's own clock doesn't matter.
-func CheckClocks(machines []Machine) []error {
+func CheckClocks(machines []MachineState) []error {
 	if len(machines) == 0 {
 		return nil
 	}
 	sorted := slices.Clone(machines)
-	slices.SortStableFunc(sorted, func(a, b Machine) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
+	slices.SortStableFunc(sorted, func(a, b MachineState) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
 	middle := sorted[len(sorted)/2]
 	var problems []error
 	for _, m := range sorted {

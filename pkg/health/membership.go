@@ -11,8 +11,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Host is a reachable host that's a controller in the cluster file.
-type Host struct {
+// ControllerState is a reachable host that's a controller in the cluster file.
+type ControllerState struct {
 	Name         string
 	Address      string      // for commands
 	Joined       bool        // it's part of the control plane, and the other fields don't matter
@@ -25,7 +25,7 @@ type Host struct {
 // Membership compares the controllers in the cluster file with etcd's members.
 type Membership struct {
 	New      bool // there's no control plane yet
-	Hosts    []Host
+	Hosts    []ControllerState
 	Unlisted []etcd.Member // voters that aren't in the file
 	Objects  []kube.EtcdMember
 	File     string // the cluster file; empty if the hosts come from the kubeconfig's cluster
@@ -58,7 +58,7 @@ func (m Membership) command(name, argument string) string {
 }
 
 // describe says what a host is that isn't a member, and what to do.
-func (m Membership) describe(h Host) string {
+func (m Membership) describe(h ControllerState) string {
 	const reset = "\n  k0s stop; k0s reset"
 	file := cmp.Or(m.File, "the ConfigMap kubectl-ha")
 	join, eject := m.command("ha-join", h.Address), m.command("ha-eject", h.Name)

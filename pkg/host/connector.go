@@ -56,7 +56,7 @@ func (c *Connector) timeout() time.Duration {
 }
 
 // Connect connects to a machine, verifies its host key, and checks how to run commands as root. The caller closes the Host.
-func (c *Connector) Connect(ctx context.Context, conn config.Connection) (*Host, error) {
+func (c *Connector) Connect(ctx context.Context, conn config.Connection) (*Conn, error) {
 	var w wire
 	var err error
 	switch {

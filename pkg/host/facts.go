@@ -48,7 +48,7 @@ type Facts struct {
 var factsScript []byte
 
 // Facts gathers all facts in one round trip.
-func (h *Host) Facts(ctx context.Context) (*Facts, error) {
+func (h *Conn) Facts(ctx context.Context) (*Facts, error) {
 	var stdout bytes.Buffer
 	clock := &firstWrite{w: &stdout}
 	asked := time.Now()

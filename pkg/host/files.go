@@ -15,7 +15,7 @@ import (
 const exitNotExist = 44
 
 // ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist.
-func (h *Host) ReadFile(ctx context.Context, path string) ([]byte, error) {
+func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	var content bytes.Buffer
 	command := fmt.Sprintf("[ -e %[1]s ] || exit %[2]d; cat -- %[1]s", shell.Quote(path), exitNotExist)
 	err := h.Stream(ctx, command, nil, &content)
@@ -57,7 +57,7 @@ sync -- "${path%/*}/" 2>/dev/null || sync
 //
 // If mode is 0, the file keeps its owner, mode and SELinux context, and a new file belongs to root and has mode 0644. With any
 // other mode, the file belongs to root.
-func (h *Host) WriteFile(ctx context.Context, path string, data []byte, mode fs.FileMode) error {
+func (h *Conn) WriteFile(ctx context.Context, path string, data []byte, mode fs.FileMode) error {
 	random, err := randomName()
 	if err != nil {
 		return err

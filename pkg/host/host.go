@@ -12,9 +12,9 @@ import (
 	"github.com/k0sproject/rig/v2/packagemanager"
 )
 
-// Host is a connected machine. Every command runs as root, either directly or through passwordless sudo. Its methods are safe for
+// Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo. Its methods are safe for
 // concurrent use.
-type Host struct {
+type Conn struct {
 	name   string
 	wire   wire
 	holder string // describes this process in lock files
@@ -38,15 +38,15 @@ const maxSessions = 8
 // ErrDisconnected means that the connection broke. A command that was running may or may not have finished.
 var ErrDisconnected = errors.New("connection lost")
 
-func newHost(name string, w wire, holder string) *Host {
-	return &Host{name: name, wire: w, holder: holder, sessions: make(chan struct{}, maxSessions)}
+func newHost(name string, w wire, holder string) *Conn {
+	return &Conn{name: name, wire: w, holder: holder, sessions: make(chan struct{}, maxSessions)}
 }
 
 // Name returns "user@address:port".
-func (h *Host) Name() string { return h.name }
+func (h *Conn) Name() string { return h.name }
 
 // becomeRoot checks whether commands need sudo, and whether sudo works without a password.
-func (h *Host) becomeRoot(ctx context.Context) error {
+func (h *Conn) becomeRoot(ctx context.Context) error {
 	uid, err := h.Output(ctx, "id -u", nil)
 	var failed *CommandError
 	if errors.As(err, &failed) {
@@ -73,7 +73,7 @@ func (h *Host) becomeRoot(ctx context.Context) error {
 
 // DialContext opens a connection from the host. For the network "tcp", the address is "host:port", as seen from the host. For
 // "unix", it's the path of a socket that the SSH user can open. The connection supports deadlines.
-func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (h *Conn) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := h.wire.dial(ctx, network, address)
 	if err != nil {
 		if cause := h.wire.lost(); cause != nil {
@@ -85,7 +85,7 @@ func (h *Host) DialContext(ctx context.Context, network, address string) (net.Co
 }
 
 // Close closes the connection. Before that, it waits until canceled commands are terminated on the host.
-func (h *Host) Close() error {
+func (h *Conn) Close() error {
 	h.ending.Wait()
 	if err := h.wire.Close(); err != nil {
 		return fmt.Errorf("closing the connection to %s: %w", h.name, err)

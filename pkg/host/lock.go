@@ -64,7 +64,7 @@ exit "$code"
 //
 // If another process holds the lock, Lock waits until shortly before ctx's deadline, or for 30 s if there's none. Then it returns
 // a *LockedError. unlock returns an error if the lock was lost before.
-func (h *Host) Lock(ctx context.Context, path string) (unlock func() error, err error) {
+func (h *Conn) Lock(ctx context.Context, path string) (unlock func() error, err error) {
 	wait := lockWait
 	if deadline, ok := ctx.Deadline(); ok {
 		wait = max(0, time.Until(deadline)-2*time.Second)

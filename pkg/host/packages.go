@@ -48,7 +48,7 @@ func commandsOf(manager string) (packageCommands, bool) {
 }
 
 // packageManager detects the package manager at the first call.
-func (h *Host) packageManager() (packagemanager.PackageManager, packageCommands, error) {
+func (h *Conn) packageManager() (packagemanager.PackageManager, packageCommands, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.packages == nil {
@@ -72,7 +72,7 @@ func (h *Host) packageManager() (packagemanager.PackageManager, packageCommands,
 
 // InstallPackages installs packages with the host's package manager. It doesn't upgrade packages that are already installed. If
 // ctx ends, the installation continues on the host.
-func (h *Host) InstallPackages(ctx context.Context, names ...string) error {
+func (h *Conn) InstallPackages(ctx context.Context, names ...string) error {
 	manager, commands, err := h.packageManager()
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (h *Host) InstallPackages(ctx context.Context, names ...string) error {
 
 // PackageAvailable reports whether a package is installed or can be. If the package isn't in the host's package lists, it updates
 // them first. It changes nothing else on the host.
-func (h *Host) PackageAvailable(ctx context.Context, name string) (bool, error) {
+func (h *Conn) PackageAvailable(ctx context.Context, name string) (bool, error) {
 	manager, commands, err := h.packageManager()
 	if err != nil {
 		return false, err
@@ -127,7 +127,7 @@ func (h *Host) PackageAvailable(ctx context.Context, name string) (bool, error) 
 }
 
 // succeeds runs a command, and reports whether its exit code is 0.
-func (h *Host) succeeds(ctx context.Context, command string) (bool, error) {
+func (h *Conn) succeeds(ctx context.Context, command string) (bool, error) {
 	err := h.Stream(ctx, command, nil, nil)
 	var failed *CommandError
 	if errors.As(err, &failed) {

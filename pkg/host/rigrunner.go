@@ -12,13 +12,13 @@ import (
 )
 
 // runner runs commands for rig's init systems and package managers, as root.
-func (h *Host) runner(cancel onCancel) cmd.ContextRunner {
+func (h *Conn) runner(cancel onCancel) cmd.ContextRunner {
 	return cmd.NewExecutor(&rootStarter{host: h, cancel: cancel})
 }
 
 // rootStarter runs commands as root for rig.
 type rootStarter struct {
-	host   *Host
+	host   *Conn
 	cancel onCancel
 }
 

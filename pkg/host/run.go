@@ -67,7 +67,7 @@ func truncate(s string, length int) string {
 //
 // The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because the command
 // is visible in the host's process list and in sudo's log.
-func (h *Host) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
+func (h *Conn) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
 	var stdout bytes.Buffer
 	if err := h.Stream(ctx, command, stdin, &stdout); err != nil {
 		return "", err
@@ -76,13 +76,13 @@ func (h *Host) Output(ctx context.Context, command string, stdin io.Reader) (str
 }
 
 // Stream is like Output, but writes the output to stdout while the command runs. If stdout is nil, it discards the output.
-func (h *Host) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
+func (h *Conn) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
 	return h.run(ctx, command, stdin, stdout, endOnCancel)
 }
 
 // Script runs a shell script as root. The script can contain secrets: it's sent through standard input, so it isn't visible in
 // the host's process list or in sudo's log.
-func (h *Host) Script(ctx context.Context, script string) error {
+func (h *Conn) Script(ctx context.Context, script string) error {
 	return ofScript(h.Stream(ctx, `script=$(cat); eval "$script" </dev/null`, strings.NewReader(script), nil))
 }
 
@@ -123,7 +123,7 @@ func (p *process) run(start func() (protocol.Waiter, error)) {
 	}
 }
 
-func (h *Host) run(ctx context.Context, command string, stdin io.Reader, stdout io.Writer, cancel onCancel) error {
+func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout io.Writer, cancel onCancel) error {
 	select {
 	case h.sessions <- struct{}{}:
 	case <-ctx.Done():
@@ -167,17 +167,17 @@ func (h *Host) run(ctx context.Context, command string, stdin io.Reader, stdout 
 
 // asRoot returns a command line that runs the script as root. With exec, there's one process less, and $$ is the leader of the
 // session's process group.
-func (h *Host) asRoot(script string) string {
+func (h *Conn) asRoot(script string) string {
 	return "exec " + h.elevate + "sh -c " + shell.Quote(script)
 }
 
-func (h *Host) interrupted(ctx context.Context, command string) error {
+func (h *Conn) interrupted(ctx context.Context, command string) error {
 	line, _, _ := strings.Cut(strings.TrimSpace(command), "\n")
 	return fmt.Errorf("running `%s` on %s: %w", truncate(line, 100), h.name, context.Cause(ctx))
 }
 
 // failed returns a CommandError if the command failed, or ErrDisconnected if the connection did.
-func (h *Host) failed(ctx context.Context, command string, err error, stderr string) error {
+func (h *Conn) failed(ctx context.Context, command string, err error, stderr string) error {
 	if code, ok := exitCode(err); ok {
 		return &CommandError{Host: h.name, Command: command, ExitCode: code, Stderr: stderr}
 	}
@@ -214,7 +214,7 @@ const endTimeout = 4 * time.Second
 
 // abandon terminates a canceled command in the background, and Close waits for that. If the command hasn't started yet, it may
 // already be running on the host, so abandon first waits until it has.
-func (h *Host) abandon(p *process, stderr *stderrTail, cancel onCancel) {
+func (h *Conn) abandon(p *process, stderr *stderrTail, cancel onCancel) {
 	h.ending.Go(func() {
 		select {
 		case <-p.started:
@@ -228,7 +228,7 @@ func (h *Host) abandon(p *process, stderr *stderrTail, cancel onCancel) {
 }
 
 // end terminates a process that has started, and closes its session.
-func (h *Host) end(p *process, stderr *stderrTail) {
+func (h *Conn) end(p *process, stderr *stderrTail) {
 	ctx, stop := context.WithTimeout(context.Background(), endTimeout)
 	defer stop()
 	// The line with the process ID may not have arrived yet.

@@ -13,15 +13,15 @@ import (
 
 // Service is a service of the host's init system: systemd, OpenRC, or another one that rig supports.
 type Service struct {
-	host *Host
+	host *Conn
 	name string
 }
 
 // Service returns the service with this name. It doesn't check whether the service exists.
-func (h *Host) Service(name string) *Service { return &Service{host: h, name: name} }
+func (h *Conn) Service(name string) *Service { return &Service{host: h, name: name} }
 
 // manager detects the init system at the first call.
-func (h *Host) manager() (initsystem.ServiceManager, error) {
+func (h *Conn) manager() (initsystem.ServiceManager, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.services != nil {

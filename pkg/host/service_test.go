@@ -20,14 +20,14 @@ func (s *server) record(t *testing.T, name, script string) (calls func() []strin
 	}
 }
 
-func withSystemd(t *testing.T, systemctl string) (h *Host, calls func() []string) {
+func withSystemd(t *testing.T, systemctl string) (h *Conn, calls func() []string) {
 	h, server := connected(t)
 	server.program("stat", `[ "$1" = /run/systemd/system ]`)
 	server.program("journalctl", "echo 'Nov 01 k0s[1]: no space left on device'")
 	return h, server.record(t, "systemctl", systemctl)
 }
 
-func withOpenRC(t *testing.T, rcService string) (h *Host, calls func() []string) {
+func withOpenRC(t *testing.T, rcService string) (h *Conn, calls func() []string) {
 	h, server := connected(t)
 	server.program("stat", "exit 1")
 	server.program("openrc-init", "")
@@ -75,7 +75,7 @@ func TestServiceWithOpenRC(t *testing.T) {
 func TestStoppedServiceIsNotRunning(t *testing.T) {
 	systemd, _ := withSystemd(t, `[ "$1" = is-active ] && exit 3`)
 	openrc, _ := withOpenRC(t, "exit 3")
-	for _, h := range []*Host{systemd, openrc} {
+	for _, h := range []*Conn{systemd, openrc} {
 		if running, err := h.Service("haproxy").Running(context.Background()); err != nil || running {
 			t.Errorf("got running %v, %v", running, err)
 		}
@@ -109,7 +109,7 @@ func TestFailedStartIncludesServiceLog(t *testing.T) {
 	}
 }
 
-func aptHost(t *testing.T, installed, candidate string) (h *Host, calls func() []string) {
+func aptHost(t *testing.T, installed, candidate string) (h *Conn, calls func() []string) {
 	h, server := connected(t)
 	server.program("dpkg-query", "echo "+installed)
 	server.program("apt-cache", "echo 'haproxy:'; echo '  Candidate: "+candidate+"'")

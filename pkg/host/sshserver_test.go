@@ -434,7 +434,7 @@ func (w *world) connTo(s *server) config.Connection {
 }
 
 // connect adds the server's key to known_hosts, and connects to it.
-func (w *world) connect() *Host {
+func (w *world) connect() *Conn {
 	w.t.Helper()
 	w.knows(w.line(w.hostKey.PublicKey()))
 	h, err := w.connector.Connect(context.Background(), w.conn())
@@ -450,7 +450,7 @@ func (w *world) connect() *Host {
 }
 
 // connected starts a server, and connects to it as root.
-func connected(t *testing.T) (*Host, *server) {
+func connected(t *testing.T) (*Conn, *server) {
 	t.Helper()
 	w := newWorld(t, serverOptions{})
 	return w.connect(), w.server

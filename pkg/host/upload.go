@@ -46,7 +46,7 @@ sync -- "${path%/*}/" 2>/dev/null || sync
 // atomically. If the file already has this content, it only sets the mode. Mode 0 stands for 0644. The directory has to exist.
 //
 // progress receives the number of bytes sent so far, from another goroutine. It may be nil.
-func (h *Host) Upload(ctx context.Context, src io.Reader, size int64, sha256hex, path string, mode fs.FileMode,
+func (h *Conn) Upload(ctx context.Context, src io.Reader, size int64, sha256hex, path string, mode fs.FileMode,
 	progress func(done int64)) (skipped bool, err error) {
 	random, err := randomName()
 	if err != nil {

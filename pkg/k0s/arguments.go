@@ -34,7 +34,7 @@ func parseFlags(args []string) map[string][]string {
 const extraArgs = "-extra-args"
 
 // persistentFlags returns the flags that change how k0s runs, with sorted lists. It leaves out those that only matter when k0s is installed
-// or joins, k0s's defaults, and the data directory, which Node adds.
+// or joins, k0s's defaults, and the data directory, which Instance adds.
 func persistentFlags(args []string) map[string]string {
 	flags := map[string]string{}
 	for name, values := range parseFlags(args) {

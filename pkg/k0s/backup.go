@@ -118,7 +118,7 @@ TMPDIR=$temp `
 
 // Backup streams a backup of this controller to out, and verifies it. It needs no quorum, but k0s has to run. If there's an error,
 // discard what was written to out.
-func (n *Node) Backup(ctx context.Context, out io.Writer) (Backup, error) {
+func (n *Instance) Backup(ctx context.Context, out io.Writer) (Backup, error) {
 	copied, copying := io.Pipe()
 	var taken Backup
 	var invalid error
@@ -129,7 +129,7 @@ func (n *Node) Backup(ctx context.Context, out io.Writer) (Backup, error) {
 		_, _ = io.Copy(io.Discard, copied) // otherwise, the command would wait for a reader
 	}()
 	command := backupScript + shell.Join(append([]string{n.binary()}, n.inDataDir([]string{"backup", "--save-path", "-"})...))
-	err := n.Machine.Stream(ctx, command, nil, io.MultiWriter(out, copying))
+	err := n.Conn.Stream(ctx, command, nil, io.MultiWriter(out, copying))
 	_ = copying.Close() // it never returns an error
 	<-read
 	if err == nil {

@@ -83,7 +83,7 @@ func TestBackup(t *testing.T) {
 				`[ "$*" = "backup --save-path - --data-dir /data" ] || exit 2`+"\n"+
 				`touch "$TMPDIR/etcd-snapshot.db"`+"\n"+strings.ReplaceAll(c.script, "/etc/", m.root+"/etc/"), 0o755)
 			var out bytes.Buffer
-			b, err := (&Node{Machine: m, DataDir: "/data"}).Backup(t.Context(), &out)
+			b, err := (&Instance{Conn: m, DataDir: "/data"}).Backup(t.Context(), &out)
 			if c.want != "" && (err == nil || err.Error() != c.want) {
 				t.Errorf("got %v, want %s", err, c.want)
 			}

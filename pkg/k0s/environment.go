@@ -26,18 +26,18 @@ const (
 )
 
 // setEnvironment sets the service's environment variables.
-func (n *Node) setEnvironment(ctx context.Context, service string, variables map[string]string) error {
+func (n *Instance) setEnvironment(ctx context.Context, service string, variables map[string]string) error {
 	if len(variables) == 0 {
-		_, err := n.Machine.Output(ctx, "rm -f "+EnvironmentPath+" "+units+service+dropIn, nil)
+		_, err := n.Conn.Output(ctx, "rm -f "+EnvironmentPath+" "+units+service+dropIn, nil)
 		return err
 	}
-	if _, err := n.Machine.Output(ctx, "mkdir -p "+path.Dir(EnvironmentPath), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(EnvironmentPath), nil); err != nil {
 		return err
 	}
-	if err := n.Machine.WriteFile(ctx, EnvironmentPath, environmentFile(variables), 0o600); err != nil {
+	if err := n.Conn.WriteFile(ctx, EnvironmentPath, environmentFile(variables), 0o600); err != nil {
 		return err
 	}
-	_, err := n.Machine.Output(ctx, useEnvironment(service), nil)
+	_, err := n.Conn.Output(ctx, useEnvironment(service), nil)
 	return err
 }
 

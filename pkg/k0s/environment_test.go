@@ -92,14 +92,14 @@ func TestOnlyRootCanReadTheEnvironment(t *testing.T) {
 	install := Install{Controller: true, Environment: map[string]string{"B": "me:hunter2@proxy", "A": "a 'b' \"c\" \\d $HOME `id` #e"}}
 	t.Run("systemd", func(t *testing.T) {
 		m := newShellMachine(t, "/run/systemd/system")
-		if err := (&Node{Machine: m}).Install(t.Context(), install); err != nil {
+		if err := (&Instance{Conn: m}).Install(t.Context(), install); err != nil {
 			t.Fatal(err)
 		}
 		m.checkSecret("hunter2")
 		if got := m.read(controllerDropIn); got != "[Service]\nEnvironmentFile=-"+m.root+EnvironmentPath+"\n" {
 			t.Errorf("got %s", got)
 		}
-		if err := (&Node{Machine: m}).Install(t.Context(), Install{Controller: true}); err != nil {
+		if err := (&Instance{Conn: m}).Install(t.Context(), Install{Controller: true}); err != nil {
 			t.Fatal(err)
 		}
 		for _, path := range []string{EnvironmentPath, controllerDropIn} {
@@ -111,7 +111,7 @@ func TestOnlyRootCanReadTheEnvironment(t *testing.T) {
 	t.Run("OpenRC", func(t *testing.T) {
 		m := newShellMachine(t)
 		for range 2 {
-			if err := (&Node{Machine: m}).Install(t.Context(), install); err != nil {
+			if err := (&Instance{Conn: m}).Install(t.Context(), install); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -133,7 +133,7 @@ func TestReinstallReplacesVariablesFromOtherTools(t *testing.T) {
 	m.write(units+WorkerService+".service", "[Service]\nEnvironment=\"UNIT=a b\"\n", 0o644)
 	m.write(units+WorkerService+k0sctlDropIn, "[Service]\nEnvironment='SAME=it'\"'\"'s'\nEnvironment=GONE=1\nEnvironment=OTHER=1\n", 0o644)
 	install := Install{Flags: []string{"--env", "UNIT=a b"}, Environment: map[string]string{"SAME": "it's", "OTHER": "2", "NEW": `"$a\`}}
-	n := &Node{Machine: m}
+	n := &Instance{Conn: m}
 	for _, want := range [][]string{{"+ NEW", "- GONE", "OTHER gets another value"}, nil} {
 		s, err := n.Service(t.Context(), WorkerService)
 		if got := install.EnvironmentChanges(s.Environment); err != nil || !slices.Equal(got, want) {

@@ -19,7 +19,7 @@ var formerScript string
 // KeepFormer saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an interrupted update
 // has already saved them, it keeps those, because they're the last ones that worked. It returns an error if the disk is too full to
 // restart k0s.
-func (n *Node) KeepFormer(ctx context.Context, service string, files ...string) error {
+func (n *Instance) KeepFormer(ctx context.Context, service string, files ...string) error {
 	if err := n.former(ctx, "keep", service, files); err != nil {
 		return fmt.Errorf("saving k0s's current settings: %w", err)
 	}
@@ -27,7 +27,7 @@ func (n *Node) KeepFormer(ctx context.Context, service string, files ...string) 
 }
 
 // RestoreFormer restores the settings that KeepFormer saved. It doesn't restart k0s.
-func (n *Node) RestoreFormer(ctx context.Context, service string) error {
+func (n *Instance) RestoreFormer(ctx context.Context, service string) error {
 	if err := n.former(ctx, "restore", service, nil); err != nil {
 		return fmt.Errorf("restoring k0s's former settings from %s: %w", formerDir, err)
 	}
@@ -35,20 +35,20 @@ func (n *Node) RestoreFormer(ctx context.Context, service string) error {
 }
 
 // DropFormer deletes the saved settings after an update.
-func (n *Node) DropFormer(ctx context.Context) error {
+func (n *Instance) DropFormer(ctx context.Context) error {
 	if err := n.former(ctx, "drop", "", nil); err != nil {
 		return fmt.Errorf("deleting k0s's former settings: %w", err)
 	}
 	return nil
 }
 
-func (n *Node) former(ctx context.Context, action, service string, files []string) error {
+func (n *Instance) former(ctx context.Context, action, service string, files []string) error {
 	saved := slices.Concat([]string{
 		ConfigPath, EnvironmentPath,
 		units + service + ".service", units + service + dropIn, units + service + k0sctlDropIn, // systemd
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
 	arguments := append([]string{action, formerDir, n.binary(), service, n.dataDir()}, saved...)
-	_, err := n.Machine.Output(ctx, "set -- "+shell.Join(arguments)+"\n"+formerScript, nil)
+	_, err := n.Conn.Output(ctx, "set -- "+shell.Join(arguments)+"\n"+formerScript, nil)
 	return err
 }

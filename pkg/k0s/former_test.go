@@ -13,7 +13,7 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	for path, text := range before {
 		m.write(path, text, 0o755)
 	}
-	n := &Node{Machine: m}
+	n := &Instance{Conn: m}
 	change := func() {
 		t.Helper()
 		if err := n.KeepFormer(t.Context(), ControllerService, certificate); err != nil {

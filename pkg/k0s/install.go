@@ -57,7 +57,7 @@ func (i Install) Args() []string {
 }
 
 // Install installs the service. It replaces an existing one.
-func (n *Node) Install(ctx context.Context, install Install) error {
+func (n *Instance) Install(ctx context.Context, install Install) error {
 	err := n.setEnvironment(ctx, install.service(), install.Environment)
 	if err == nil {
 		_, err = n.runIn(ctx, install.Args()...)
@@ -69,23 +69,23 @@ func (n *Node) Install(ctx context.Context, install Install) error {
 }
 
 // Reinstall replaces the service of a host that has joined a cluster, including the environment variables from k0sctl. It doesn't restart k0s.
-func (n *Node) Reinstall(ctx context.Context, install Install) error {
+func (n *Instance) Reinstall(ctx context.Context, install Install) error {
 	file := units + install.service() + k0sctlDropIn
-	if _, err := n.Machine.Output(ctx, "[ ! -e "+file+" ] || sed -i '/^Environment=/d' "+file, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, "[ ! -e "+file+" ] || sed -i '/^Environment=/d' "+file, nil); err != nil {
 		return fmt.Errorf("replacing the environment variables in %s: %w", file, err)
 	}
 	return n.Install(ctx, install)
 }
 
 // Start starts the controller's service, unless it's already running.
-func (n *Node) Start(ctx context.Context) error {
+func (n *Instance) Start(ctx context.Context) error {
 	if _, err := n.Status(ctx); err == nil {
 		return nil
 	}
 	_, err := n.run(ctx, "start")
 	if err != nil && strings.Contains(err.Error(), "failed state") {
 		// `k0s start` refuses to start a service in systemd's failed state, for example after an interrupted join.
-		if _, err := n.Machine.Output(ctx, "systemctl reset-failed "+ControllerService, nil); err != nil {
+		if _, err := n.Conn.Output(ctx, "systemctl reset-failed "+ControllerService, nil); err != nil {
 			return fmt.Errorf("starting k0s: %w", err)
 		}
 		_, err = n.run(ctx, "start")
@@ -102,13 +102,13 @@ const resetLock = "/run/kubectl-ha/reset.lock"
 
 // Reset runs `k0s reset`, which deletes k0s's data but not the k0s binary. k0s must be stopped. If the connection breaks, the
 // reset continues on the host. The next call then waits for it, because two resets at the same time interfere.
-func (n *Node) Reset(ctx context.Context) error {
+func (n *Instance) Reset(ctx context.Context) error {
 	args := []string{n.binary(), "reset"}
 	if n.KubeletRootDir != "" {
 		args = append(args, "--kubelet-root-dir", n.KubeletRootDir)
 	}
 	command := "mkdir -p -m 0700 " + path.Dir(resetLock) + " && flock " + resetLock + " " + shell.Join(n.inDataDir(args))
-	if _, err := n.Machine.Output(ctx, command, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("resetting k0s: %w", err)
 	}
 	return nil

@@ -42,7 +42,7 @@ func TestInstallPassesTheDataDirectory(t *testing.T) {
 	const noEnvironment = "rm -f /etc/k0s/kubectl-ha.env /etc/systemd/system/k0sworker.service.d/kubectl-ha.conf"
 	const command = "/usr/local/bin/k0s install worker --force --data-dir /data/k0s"
 	m := newMachine(t, map[string]answer{noEnvironment: {}, command: {}})
-	if err := (&Node{Machine: m, DataDir: "/data/k0s"}).Install(t.Context(), Install{}); err != nil {
+	if err := (&Instance{Conn: m, DataDir: "/data/k0s"}).Install(t.Context(), Install{}); err != nil {
 		t.Error(err)
 	}
 	m.expect(noEnvironment, command)
@@ -53,7 +53,7 @@ func TestStart(t *testing.T) {
 
 	t.Run("already running", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{status: {output: "{}"}})
-		if err := (&Node{Machine: m}).Start(t.Context()); err != nil {
+		if err := (&Instance{Conn: m}).Start(t.Context()); err != nil {
 			t.Error(err)
 		}
 		m.expect(status)
@@ -61,7 +61,7 @@ func TestStart(t *testing.T) {
 	// `k0s start` and `k0s status` have no flag --data-dir.
 	t.Run("custom data directory", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{status: {err: errBroken}, start: {}})
-		if err := (&Node{Machine: m, DataDir: "/data/k0s"}).Start(t.Context()); err != nil {
+		if err := (&Instance{Conn: m, DataDir: "/data/k0s"}).Start(t.Context()); err != nil {
 			t.Error(err)
 		}
 		m.expect(status, start)
@@ -70,28 +70,28 @@ func TestStart(t *testing.T) {
 	t.Run("failed state", func(t *testing.T) {
 		const reset = "systemctl reset-failed k0scontroller"
 		m := newMachine(t, map[string]answer{status: {err: errBroken}, start: {err: errors.New("Error: service in failed state")}, reset: {}})
-		if err := (&Node{Machine: m}).Start(t.Context()); err == nil { // the second `k0s start` fails too
+		if err := (&Instance{Conn: m}).Start(t.Context()); err == nil { // the second `k0s start` fails too
 			t.Error("got no error")
 		}
 		m.expect(status, start, reset, start)
 	})
 	t.Run("failure", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{status: {err: errBroken}, start: {err: errBroken}})
-		if err := (&Node{Machine: m}).Start(t.Context()); !errors.Is(err, errBroken) || !strings.HasPrefix(err.Error(), "starting k0s: ") {
+		if err := (&Instance{Conn: m}).Start(t.Context()); !errors.Is(err, errBroken) || !strings.HasPrefix(err.Error(), "starting k0s: ") {
 			t.Errorf("got %v", err)
 		}
 	})
 }
 
 func TestReset(t *testing.T) {
-	for want, node := range map[string]*Node{
+	for want, node := range map[string]*Instance{
 		"mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset": {},
 		"mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /opt/k0s reset --kubelet-root-dir /data/kubelet --data-dir /data/k0s": {
 			Binary: "/opt/k0s", DataDir: "/data/k0s", KubeletRootDir: "/data/kubelet",
 		},
 	} {
 		m := newMachine(t, map[string]answer{want: {}})
-		node.Machine = m
+		node.Conn = m
 		if err := node.Reset(t.Context()); err != nil {
 			t.Error(err)
 		}

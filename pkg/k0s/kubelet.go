@@ -13,11 +13,11 @@ import (
 // URL, and the text after it.
 var serverPattern = regexp.MustCompile(`(?m)^([ \t]*server:[ \t]+["']?)([^\s"'#]+)(["']?[ \t]*(?:[ \t]#.*)?\r?)$`)
 
-func (n *Node) kubeletConfig() string { return path.Join(n.dataDir(), "kubelet.conf") }
+func (n *Instance) kubeletConfig() string { return path.Join(n.dataDir(), "kubelet.conf") }
 
 // KubeletKubeconfig returns the kubeconfig of the host's kubelet, or nil if the kubelet hasn't joined yet.
-func (n *Node) KubeletKubeconfig(ctx context.Context) ([]byte, error) {
-	data, err := n.Machine.ReadFile(ctx, n.kubeletConfig())
+func (n *Instance) KubeletKubeconfig(ctx context.Context) ([]byte, error) {
+	data, err := n.Conn.ReadFile(ctx, n.kubeletConfig())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -37,15 +37,15 @@ func KubeletServer(kubeconfig []byte) (string, error) {
 }
 
 // SetKubeletServer changes the API server's URL in the kubelet's kubeconfig. It takes effect when k0s restarts.
-func (n *Node) SetKubeletServer(ctx context.Context, server string) error {
-	data, err := n.Machine.ReadFile(ctx, n.kubeletConfig())
+func (n *Instance) SetKubeletServer(ctx context.Context, server string) error {
+	data, err := n.Conn.ReadFile(ctx, n.kubeletConfig())
 	if err != nil {
 		return fmt.Errorf("changing the kubelet's API server: %w", err)
 	}
 	if _, err := KubeletServer(data); err != nil {
 		return fmt.Errorf("changing the kubelet's API server: %w", err)
 	}
-	if err := n.Machine.WriteFile(ctx, n.kubeletConfig(), withServer(data, server), 0); err != nil {
+	if err := n.Conn.WriteFile(ctx, n.kubeletConfig(), withServer(data, server), 0); err != nil {
 		return fmt.Errorf("changing the kubelet's API server: %w", err)
 	}
 	return nil

@@ -62,7 +62,7 @@ func TestKubeletServer(t *testing.T) {
 func TestSetKubeletServer(t *testing.T) {
 	const conf = "/data/kubelet.conf"
 	m := newMachine(t, nil)
-	node := &Node{Machine: m, DataDir: "/data"}
+	node := &Instance{Conn: m, DataDir: "/data"}
 
 	if got, err := node.KubeletKubeconfig(t.Context()); err != nil || got != nil {
 		t.Errorf("not joined: got %q, %v", got, err)

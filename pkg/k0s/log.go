@@ -15,8 +15,8 @@ const readErrors = `{ journalctl -q -o cat --since=-5min -u ` + ControllerServic
 	`grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided' | tail -n 200`
 
 // LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
-func (n *Node) LastError(ctx context.Context) string {
-	log, err := n.Machine.Output(ctx, readErrors, nil)
+func (n *Instance) LastError(ctx context.Context) string {
+	log, err := n.Conn.Output(ctx, readErrors, nil)
 	if err != nil {
 		return "" // there's another way to find out: the user reads the log
 	}

@@ -16,8 +16,8 @@ import (
 const RecoveryPath = "/etc/k0s/kubectl-ha.recovery"
 
 // RecoveryRole returns the role from MarkRecovery, or "" if the host has none.
-func (n *Node) RecoveryRole(ctx context.Context) (string, error) {
-	role, err := n.Machine.ReadFile(ctx, RecoveryPath)
+func (n *Instance) RecoveryRole(ctx context.Context) (string, error) {
+	role, err := n.Conn.ReadFile(ctx, RecoveryPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
@@ -25,22 +25,22 @@ func (n *Node) RecoveryRole(ctx context.Context) (string, error) {
 }
 
 // MarkRecovery stores the host's role. An empty one removes the file.
-func (n *Node) MarkRecovery(ctx context.Context, role string) error {
+func (n *Instance) MarkRecovery(ctx context.Context, role string) error {
 	if role == "" {
-		_, err := n.Machine.Output(ctx, "rm -f "+RecoveryPath, nil)
+		_, err := n.Conn.Output(ctx, "rm -f "+RecoveryPath, nil)
 		return err
 	}
-	if _, err := n.Machine.Output(ctx, "mkdir -p "+path.Dir(RecoveryPath), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(RecoveryPath), nil); err != nil {
 		return err
 	}
-	return n.Machine.WriteFile(ctx, RecoveryPath, []byte(role+"\n"), 0o644)
+	return n.Conn.WriteFile(ctx, RecoveryPath, []byte(role+"\n"), 0o644)
 }
 
 // CheckCopy returns an error if the disk has no space for a copy of etcd's data.
-func (n *Node) CheckCopy(ctx context.Context) error {
+func (n *Instance) CheckCopy(ctx context.Context) error {
 	data := shell.Quote(path.Join(n.dataDir(), "etcd"))
 	var needed, free int64 // in kilobytes
-	out, err := n.Machine.Output(ctx, "du -sk "+data+" | cut -f1; df -Pk "+data+" | awk 'NR == 2 { print $4 }'", nil)
+	out, err := n.Conn.Output(ctx, "du -sk "+data+" | cut -f1; df -Pk "+data+" | awk 'NR == 2 { print $4 }'", nil)
 	if err == nil {
 		_, err = fmt.Sscan(out, &needed, &free)
 	}
@@ -56,10 +56,10 @@ func (n *Node) CheckCopy(ctx context.Context) error {
 }
 
 // CopyEtcdData copies etcd's data to another directory on the same disk, unless the copy already exists. etcd must be stopped.
-func (n *Node) CopyEtcdData(ctx context.Context, to string) error {
+func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
 	from, to := shell.Quote(path.Join(n.dataDir(), "etcd")), shell.Quote(to)
 	part := to + ".part"
-	_, err := n.Machine.Output(ctx, fmt.Sprintf("[ -e %[1]s ] || { rm -rf %[2]s && cp -a %[3]s %[2]s && sync && mv %[2]s %[1]s; }", to, part, from), nil)
+	_, err := n.Conn.Output(ctx, fmt.Sprintf("[ -e %[1]s ] || { rm -rf %[2]s && cp -a %[3]s %[2]s && sync && mv %[2]s %[1]s; }", to, part, from), nil)
 	if err != nil {
 		return fmt.Errorf("copying etcd's data: %w", err)
 	}
@@ -68,7 +68,7 @@ func (n *Node) CopyEtcdData(ctx context.Context, to string) error {
 
 // IsolateEtcd returns a command that runs the host's etcd without the other members, until its standard input is closed. etcd then has only
 // this member. Unlike k0s, it doesn't accept connections from other hosts.
-func (n *Node) IsolateEtcd(name string) string {
+func (n *Instance) IsolateEtcd(name string) string {
 	pki := func(file string) string { return n.PKI("etcd", file) }
 	const clients = "https://127.0.0.1:2379"
 	words := []string{
@@ -103,8 +103,8 @@ done
 wait $stopping`
 
 // Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after a power failure.
-func (n *Node) Halt(ctx context.Context) error {
-	if _, err := n.Machine.Output(ctx, halt, nil); err != nil {
+func (n *Instance) Halt(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, halt, nil); err != nil {
 		return fmt.Errorf("stopping k0s: %w", err)
 	}
 	return nil

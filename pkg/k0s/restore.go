@@ -19,13 +19,13 @@ import (
 // Restore restores a backup on this host, and writes its k0s.yaml. The k0s.yaml in the backup is replaced by config, because k0s gives the
 // restored etcd member the peer address from there. etcd's revision advances, so that clients of the lost control plane read everything again.
 // If the host still has etcd data, for example from an interrupted call, it's deleted.
-func (n *Node) Restore(ctx context.Context, backup io.Reader, config []byte) error {
+func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte) error {
 	changed, changing := io.Pipe()
 	defer changed.Close()
 	go func() { changing.CloseWithError(prepareRestore(backup, changing, config)) }()
 	command := fmt.Sprintf("umask 077; mkdir -p %s && rm -rf %s && %s", path.Dir(ConfigPath), shell.Quote(path.Join(n.dataDir(), "etcd")),
 		shell.Join(n.inDataDir([]string{n.binary(), "restore", "-", "--config-out", ConfigPath})))
-	if _, err := n.Machine.Output(ctx, command, changed); err != nil {
+	if _, err := n.Conn.Output(ctx, command, changed); err != nil {
 		return fmt.Errorf("restoring the backup: %w", err)
 	}
 	return nil

@@ -78,7 +78,7 @@ func NextOffset(every time.Duration, taken []time.Duration) time.Duration {
 }
 
 // files returns the contents of the schedule's files.
-func (n *Node) scheduleFiles(s BackupSchedule) map[string]string {
+func (n *Instance) scheduleFiles(s BackupSchedule) map[string]string {
 	var calendar strings.Builder
 	for _, at := range s.Times() {
 		fmt.Fprintf(&calendar, "OnCalendar=*-*-* %s:00 UTC\n", at)
@@ -118,8 +118,8 @@ WantedBy=timers.target
 func hours(d time.Duration) string { return fmt.Sprintf("%dh", int(d.Hours())) }
 
 // BackupSchedule returns the controller's schedule, or nil if it has none.
-func (n *Node) BackupSchedule(ctx context.Context) (*BackupSchedule, error) {
-	data, err := n.Machine.ReadFile(ctx, schedulePath)
+func (n *Instance) BackupSchedule(ctx context.Context) (*BackupSchedule, error) {
+	data, err := n.Conn.ReadFile(ctx, schedulePath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -150,9 +150,9 @@ func parseSchedule(text string) (*BackupSchedule, error) {
 }
 
 // HasBackupSchedule reports whether the controller has exactly this schedule, and its timer is running.
-func (n *Node) HasBackupSchedule(ctx context.Context, s BackupSchedule) (bool, error) {
+func (n *Instance) HasBackupSchedule(ctx context.Context, s BackupSchedule) (bool, error) {
 	for file, want := range n.scheduleFiles(s) {
-		data, err := n.Machine.ReadFile(ctx, file)
+		data, err := n.Conn.ReadFile(ctx, file)
 		if errors.Is(err, fs.ErrNotExist) || err == nil && string(data) != want {
 			return false, nil
 		}
@@ -160,7 +160,7 @@ func (n *Node) HasBackupSchedule(ctx context.Context, s BackupSchedule) (bool, e
 			return false, fmt.Errorf("reading the backup schedule: %w", err)
 		}
 	}
-	out, err := n.Machine.Output(ctx, "if systemctl is-active --quiet "+BackupService+".timer; then echo yes; fi", nil)
+	out, err := n.Conn.Output(ctx, "if systemctl is-active --quiet "+BackupService+".timer; then echo yes; fi", nil)
 	if err != nil {
 		return false, fmt.Errorf("checking the backup timer: %w", err)
 	}
@@ -168,8 +168,8 @@ func (n *Node) HasBackupSchedule(ctx context.Context, s BackupSchedule) (bool, e
 }
 
 // ScheduleBackups installs the timer. It needs systemd.
-func (n *Node) ScheduleBackups(ctx context.Context, s BackupSchedule) error {
-	_, err := n.Machine.Output(ctx, "mkdir -p "+path.Dir(schedulePath), nil)
+func (n *Instance) ScheduleBackups(ctx context.Context, s BackupSchedule) error {
+	_, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(schedulePath), nil)
 	files := n.scheduleFiles(s)
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		mode := fs.FileMode(0o644)
@@ -177,12 +177,12 @@ func (n *Node) ScheduleBackups(ctx context.Context, s BackupSchedule) error {
 			mode = 0o600 // the copy command may contain secrets
 		}
 		if err == nil {
-			err = n.Machine.WriteFile(ctx, file, []byte(files[file]), mode)
+			err = n.Conn.WriteFile(ctx, file, []byte(files[file]), mode)
 		}
 	}
 	if err == nil {
 		const timer = BackupService + ".timer"
-		_, err = n.Machine.Output(ctx, "systemctl daemon-reload && systemctl -q enable "+timer+" && systemctl restart "+timer, nil)
+		_, err = n.Conn.Output(ctx, "systemctl daemon-reload && systemctl -q enable "+timer+" && systemctl restart "+timer, nil)
 	}
 	if err != nil {
 		return fmt.Errorf("scheduling backups: %w", err)
@@ -191,22 +191,22 @@ func (n *Node) ScheduleBackups(ctx context.Context, s BackupSchedule) error {
 }
 
 // UnscheduleBackups removes the timer and stops a running backup. The backups in BackupDir stay.
-func (n *Node) UnscheduleBackups(ctx context.Context) error {
+func (n *Instance) UnscheduleBackups(ctx context.Context) error {
 	const command = `if systemctl cat ` + BackupService + `.timer >/dev/null 2>&1; then
 	systemctl -q disable --now ` + BackupService + `.timer && systemctl stop ` + BackupService + `
 fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + ` ` + schedulePath +
 		` /var/lib/systemd/timers/stamp-` + BackupService + `.timer && systemctl daemon-reload`
-	if _, err := n.Machine.Output(ctx, command, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("removing the backup schedule: %w", err)
 	}
 	return nil
 }
 
 // BackupScheduleWorks reports whether the last scheduled backup succeeded, and was taken after the last change to the schedule.
-func (n *Node) BackupScheduleWorks(ctx context.Context) (bool, error) {
+func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
 	const command = `if [ -n "$(find ` + BackupDir + ` -name '*.tar.gz' -newer ` + schedulePath + ` 2>/dev/null)" ] &&
 	! systemctl is-failed --quiet ` + BackupService + `; then echo yes; fi`
-	out, err := n.Machine.Output(ctx, command, nil)
+	out, err := n.Conn.Output(ctx, command, nil)
 	if err != nil {
 		return false, fmt.Errorf("checking the last backup: %w", err)
 	}
@@ -214,8 +214,8 @@ func (n *Node) BackupScheduleWorks(ctx context.Context) (bool, error) {
 }
 
 // ListBackups returns the names of the files in BackupDir.
-func (n *Node) ListBackups(ctx context.Context) ([]string, error) {
-	out, err := n.Machine.Output(ctx, "ls "+BackupDir+" 2>/dev/null || :", nil)
+func (n *Instance) ListBackups(ctx context.Context) ([]string, error) {
+	out, err := n.Conn.Output(ctx, "ls "+BackupDir+" 2>/dev/null || :", nil)
 	if err != nil {
 		return nil, fmt.Errorf("listing backups: %w", err)
 	}
@@ -223,8 +223,8 @@ func (n *Node) ListBackups(ctx context.Context) ([]string, error) {
 }
 
 // DeleteBackups deletes BackupDir.
-func (n *Node) DeleteBackups(ctx context.Context) error {
-	if _, err := n.Machine.Output(ctx, "rm -rf "+BackupDir, nil); err != nil {
+func (n *Instance) DeleteBackups(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, "rm -rf "+BackupDir, nil); err != nil {
 		return fmt.Errorf("deleting backups: %w", err)
 	}
 	return nil

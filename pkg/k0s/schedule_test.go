@@ -69,7 +69,7 @@ func TestEnvironmentIsReadBack(t *testing.T) {
 
 func TestScheduleIsReadBack(t *testing.T) {
 	m := newShellMachine(t, "/etc/k0s", "/etc/systemd/system")
-	n := &Node{Machine: m}
+	n := &Instance{Conn: m}
 	if s, err := n.BackupSchedule(t.Context()); s != nil || err != nil {
 		t.Errorf("before: %v, %v", s, err)
 	}
@@ -141,7 +141,7 @@ func (h *backupHost) write(path, text string, mode os.FileMode) {
 // run runs the script and returns its output.
 func (h *backupHost) run(s BackupSchedule) (string, error) {
 	h.t.Helper()
-	n := &Node{Binary: h.root + "/bin/k0s", DataDir: h.root + "/data"}
+	n := &Instance{Binary: h.root + "/bin/k0s", DataDir: h.root + "/data"}
 	script := strings.NewReplacer("/etc/k0s", h.root+"/etc/k0s", "/var/lib/kubectl-ha", h.root+"/var").Replace(scheduleScript)
 	h.write("/etc/k0s/kubectl-ha.schedule", n.scheduleFiles(s)[schedulePath], 0o600)
 	h.write("/script", script, 0o600)

@@ -35,8 +35,8 @@ process=/proc/${pid:-0}
 echo end`
 
 // Service returns how the service with this name runs.
-func (n *Node) Service(ctx context.Context, name string) (Service, error) {
-	out, err := n.Machine.Output(ctx, "service="+name+" binary="+shell.Quote(n.binary())+"\n"+serviceScript, nil)
+func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
+	out, err := n.Conn.Output(ctx, "service="+name+" binary="+shell.Quote(n.binary())+"\n"+serviceScript, nil)
 	lines := strings.SplitN(out, "\n", 4)
 	if err == nil && len(lines) < 4 {
 		err = io.ErrUnexpectedEOF
@@ -61,7 +61,7 @@ journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --
 
 // Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started. Without systemd, it finds
 // none.
-func (n *Node) Crashing(ctx context.Context, service string) ([]string, error) {
-	out, err := n.Machine.Output(ctx, "service="+service+"\n"+crashScript, nil)
+func (n *Instance) Crashing(ctx context.Context, service string) ([]string, error) {
+	out, err := n.Conn.Output(ctx, "service="+service+"\n"+crashScript, nil)
 	return strings.Fields(out), err
 }

@@ -50,7 +50,7 @@ func (s *Status) EnablesWorker() bool { return persistentFlags(s.Args)["enable-w
 func (s *Status) KubeletRootDir() string { return persistentFlags(s.Args)["kubelet-root-dir"] }
 
 // Status returns the status of the running k0s. If k0s isn't running, it returns an error.
-func (n *Node) Status(ctx context.Context) (*Status, error) {
+func (n *Instance) Status(ctx context.Context) (*Status, error) {
 	out, err := n.run(ctx, "status", "-o", "json")
 	if err != nil {
 		return nil, fmt.Errorf("getting k0s's status: %w", err)

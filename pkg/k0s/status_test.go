@@ -16,7 +16,7 @@ const statusJSON = `{
 func TestStatus(t *testing.T) {
 	const command = "/usr/local/bin/k0s status -o json"
 	m := newMachine(t, map[string]answer{command: {output: statusJSON}})
-	status, err := (&Node{Machine: m, DataDir: "/data"}).Status(t.Context())
+	status, err := (&Instance{Conn: m, DataDir: "/data"}).Status(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,20 +33,20 @@ func TestStatus(t *testing.T) {
 
 	t.Run("worker", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{command: {output: `{"Role":"worker","ClusterConfig":null,"K0sVars":null}`}})
-		status, err := (&Node{Machine: m}).Status(t.Context())
+		status, err := (&Instance{Conn: m}).Status(t.Context())
 		if err != nil || status.Role != "worker" || status.ExternalAddress() != "" {
 			t.Errorf("got %+v, %v", status, err)
 		}
 	})
 	t.Run("not running", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{command: {err: errBroken}})
-		if _, err := (&Node{Machine: m}).Status(t.Context()); !errors.Is(err, errBroken) {
+		if _, err := (&Instance{Conn: m}).Status(t.Context()); !errors.Is(err, errBroken) {
 			t.Errorf("got %v", err)
 		}
 	})
 	t.Run("invalid output", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{command: {output: "hello"}})
-		if _, err := (&Node{Machine: m}).Status(t.Context()); err == nil ||
+		if _, err := (&Instance{Conn: m}).Status(t.Context()); err == nil ||
 			!strings.HasPrefix(err.Error(), "parsing the output of `k0s status`: ") {
 			t.Errorf("got %v", err)
 		}

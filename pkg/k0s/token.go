@@ -31,7 +31,7 @@ func (t Token) String() string { return "token " + t.id }
 func (t Token) GoString() string { return t.String() }
 
 // CreateToken creates a join token for the role "controller" or "worker".
-func (n *Node) CreateToken(ctx context.Context, role string, expiry time.Duration) (Token, error) {
+func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Duration) (Token, error) {
 	out, err := n.runIn(ctx, "token", "create", "--role", role, "--expiry", expiry.String())
 	if err != nil {
 		return Token{}, fmt.Errorf("creating a %s token: %w", role, err)
@@ -44,7 +44,7 @@ func (n *Node) CreateToken(ctx context.Context, role string, expiry time.Duratio
 }
 
 // InvalidateToken deletes the token from the cluster. If the token has already expired, that's not an error.
-func (n *Node) InvalidateToken(ctx context.Context, token Token) error {
+func (n *Instance) InvalidateToken(ctx context.Context, token Token) error {
 	if _, err := n.runIn(ctx, "token", "invalidate", token.id); err != nil && !strings.Contains(err.Error(), "not found") {
 		return fmt.Errorf("invalidating %s: %w", token, err)
 	}
@@ -52,14 +52,14 @@ func (n *Node) InvalidateToken(ctx context.Context, token Token) error {
 }
 
 // WriteToken writes the token to the host. Only root can read it.
-func (n *Node) WriteToken(ctx context.Context, token Token) error {
-	if _, err := n.Machine.Output(ctx, "mkdir -p "+path.Dir(TokenPath), nil); err != nil {
+func (n *Instance) WriteToken(ctx context.Context, token Token) error {
+	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(TokenPath), nil); err != nil {
 		return fmt.Errorf("writing the join token: %w", err)
 	}
 	if token.encoded == nil {
 		return errors.New("writing the join token: it's empty")
 	}
-	if err := n.Machine.WriteFile(ctx, TokenPath, []byte(*token.encoded+"\n"), 0o600); err != nil {
+	if err := n.Conn.WriteFile(ctx, TokenPath, []byte(*token.encoded+"\n"), 0o600); err != nil {
 		return fmt.Errorf("writing the join token: %w", err)
 	}
 	return nil
@@ -70,8 +70,8 @@ func (n *Node) WriteToken(ctx context.Context, token Token) error {
 const UsedTokenNote = "# the join token was used and removed\n"
 
 // HasToken reports whether the host still has a token from WriteToken.
-func (n *Node) HasToken(ctx context.Context) (bool, error) {
-	data, err := n.Machine.ReadFile(ctx, TokenPath)
+func (n *Instance) HasToken(ctx context.Context) (bool, error) {
+	data, err := n.Conn.ReadFile(ctx, TokenPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -82,11 +82,11 @@ func (n *Node) HasToken(ctx context.Context) (bool, error) {
 }
 
 // ClearToken overwrites the token on the host, if there's one.
-func (n *Node) ClearToken(ctx context.Context) error {
-	if _, err := n.Machine.ReadFile(ctx, TokenPath); errors.Is(err, fs.ErrNotExist) {
+func (n *Instance) ClearToken(ctx context.Context) error {
+	if _, err := n.Conn.ReadFile(ctx, TokenPath); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := n.Machine.WriteFile(ctx, TokenPath, []byte(UsedTokenNote), 0o600); err != nil {
+	if err := n.Conn.WriteFile(ctx, TokenPath, []byte(UsedTokenNote), 0o600); err != nil {
 		return fmt.Errorf("overwriting the join token: %w", err)
 	}
 	return nil

@@ -121,7 +121,7 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 		makeDir    = "mkdir -p /etc/k0s"
 	)
 	m := newMachine(t, map[string]answer{create: {output: encoded + "\n"}, invalidate: {}, makeDir: {}})
-	node := &Node{Machine: m, DataDir: "/data"}
+	node := &Instance{Conn: m, DataDir: "/data"}
 	token, err := node.CreateToken(t.Context(), "controller", 15*time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 
 	t.Run("errors", func(t *testing.T) {
 		m := newMachine(t, map[string]answer{create: {output: "!" + encoded}, invalidate: {err: errBroken}, makeDir: {err: errBroken}})
-		node := &Node{Machine: m, DataDir: "/data"}
+		node := &Instance{Conn: m, DataDir: "/data"}
 		if _, err := node.CreateToken(t.Context(), "controller", 15*time.Minute); err == nil || strings.Contains(err.Error(), encoded) {
 			t.Errorf("got %v", err)
 		}

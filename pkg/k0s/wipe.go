@@ -25,8 +25,8 @@ fi
 `
 
 // Leftovers lists what Wipe would remove.
-func (n *Node) Leftovers(ctx context.Context) ([]string, error) {
-	out, err := n.Machine.Output(ctx, leftovers, nil)
+func (n *Instance) Leftovers(ctx context.Context) ([]string, error) {
+	out, err := n.Conn.Output(ctx, leftovers, nil)
 	if err != nil {
 		return nil, fmt.Errorf("looking for k0s's leftover files: %w", err)
 	}
@@ -35,21 +35,21 @@ func (n *Node) Leftovers(ctx context.Context) ([]string, error) {
 
 // Wipe removes the files that Reset leaves behind: the pod network's configuration and plugins, and k0s's own configuration. It
 // overwrites a join token before it deletes the file.
-func (n *Node) Wipe(ctx context.Context) error {
+func (n *Instance) Wipe(ctx context.Context) error {
 	if err := n.ClearToken(ctx); err != nil {
 		return err
 	}
 	const remove = `{ ` + leftovers + `} | while read -r f; do rm -rf -- "$f"; done
 rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerService + dropIns + ` 2>/dev/null || true`
-	if _, err := n.Machine.Output(ctx, remove, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, remove, nil); err != nil {
 		return fmt.Errorf("removing k0s's leftover files: %w", err)
 	}
 	return nil
 }
 
 // HasData reports whether k0s's data directory contains anything.
-func (n *Node) HasData(ctx context.Context) (bool, error) {
-	out, err := n.Machine.Output(ctx, "ls -A "+shell.Word(n.dataDir())+" 2>/dev/null | head -n 1", nil)
+func (n *Instance) HasData(ctx context.Context) (bool, error) {
+	out, err := n.Conn.Output(ctx, "ls -A "+shell.Word(n.dataDir())+" 2>/dev/null | head -n 1", nil)
 	if err != nil {
 		return false, fmt.Errorf("looking for k0s's data: %w", err)
 	}
@@ -64,8 +64,8 @@ func terminate(process string) string {
 
 // EndAPIConnections terminates the host's API server, which closes its connections gracefully. k0s starts it again within
 // seconds. If the API server isn't running, that's not an error.
-func (n *Node) EndAPIConnections(ctx context.Context) error {
-	if _, err := n.Machine.Output(ctx, terminate("kube-apiserver"), nil); err != nil {
+func (n *Instance) EndAPIConnections(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, terminate("kube-apiserver"), nil); err != nil {
 		return fmt.Errorf("ending the API server's connections: %w", err)
 	}
 	return nil
@@ -73,9 +73,9 @@ func (n *Node) EndAPIConnections(ctx context.Context) error {
 
 // ReleaseAddress makes k0s's own load balancing give up the virtual address until k0s restarts. Call it right before k0s stops. k0s can
 // hang then, until systemd kills it after 90 seconds. keepalived would keep the address for that time, and forever if k0s doesn't restart.
-func (n *Node) ReleaseAddress(ctx context.Context) error {
+func (n *Instance) ReleaseAddress(ctx context.Context) error {
 	// k0s starts keepalived again, but only writes its configuration when k0s itself starts.
-	if _, err := n.Machine.Output(ctx, "rm -f /run/k0s/keepalived.conf\n"+terminate("keepalived"), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, "rm -f /run/k0s/keepalived.conf\n"+terminate("keepalived"), nil); err != nil {
 		return fmt.Errorf("releasing the virtual address: %w", err)
 	}
 	return nil

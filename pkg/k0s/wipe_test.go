@@ -17,7 +17,7 @@ rmdir /etc/k0s /etc/systemd/system/k0scontroller.service.d /etc/systemd/system/k
 func TestWipe(t *testing.T) {
 	m := newMachine(t, map[string]answer{listData: {output: "bin\n"}, leftovers: {output: "/etc/cni\n/etc/k0s/k0s.yaml"}, remove: {}})
 	m.files[TokenPath] = file{"secret", 0o600}
-	node := &Node{Machine: m, DataDir: "/data"}
+	node := &Instance{Conn: m, DataDir: "/data"}
 	if data, err := node.HasData(t.Context()); err != nil || !data {
 		t.Errorf("got %v, %v", data, err)
 	}
@@ -41,7 +41,7 @@ func TestWipe(t *testing.T) {
 
 func TestScriptsHaveValidSyntax(t *testing.T) {
 	m := newMachine(t, nil)
-	node := &Node{Machine: m, DataDir: "/it's data"}
+	node := &Instance{Conn: m, DataDir: "/it's data"}
 	_, _ = node.Leftovers(t.Context())
 	_, _ = node.HasData(t.Context())
 	_ = node.Wipe(t.Context())

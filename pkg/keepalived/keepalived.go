@@ -23,8 +23,8 @@ const (
 	StatePath = "/run/kubectl-ha-haproxy"
 )
 
-// Host is a load balancer.
-type Host struct {
+// Router is a load balancer that takes part in VRRP.
+type Router struct {
 	Name       string                    // for errors
 	Address    netip.Addr                // its own address, which is preferred to others in the same network; may be invalid
 	Interfaces map[string][]netip.Prefix // the addresses of each interface
@@ -51,7 +51,7 @@ const (
 )
 
 // Plan returns the instance of each host, in the same order. The virtual address must be in a network that all hosts have in common.
-func Plan(address netip.Addr, hosts []Host) ([]Instance, error) {
+func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 	if len(hosts) > maxHosts {
 		return nil, fmt.Errorf("a virtual address supports up to %d load balancers", maxHosts)
 	}
@@ -105,7 +105,7 @@ func routerIDs(config []byte) []int {
 }
 
 // routerID returns the router ID that the hosts already have, or the first one that none of their other instances uses.
-func routerID(hosts []Host) (int, error) {
+func routerID(hosts []Router) (int, error) {
 	var own, others []int
 	for _, h := range hosts {
 		own, others = append(own, routerIDs(h.Included)...), append(others, routerIDs(h.Others)...)

@@ -10,8 +10,8 @@ import (
 )
 
 // host returns a load balancer with these addresses on eth0, eth1, …
-func host(name string, addresses ...string) Host {
-	h := Host{Name: name, Interfaces: map[string][]netip.Prefix{}}
+func host(name string, addresses ...string) Router {
+	h := Router{Name: name, Interfaces: map[string][]netip.Prefix{}}
 	for i, address := range addresses {
 		h.Interfaces[fmt.Sprintf("eth%d", i)] = []netip.Prefix{netip.MustParsePrefix(address)}
 	}
@@ -21,18 +21,18 @@ func host(name string, addresses ...string) Host {
 func TestConfig(t *testing.T) {
 	for name, c := range map[string]struct {
 		address string
-		hosts   []Host
+		hosts   []Router
 	}{
-		"three-hosts": {"10.10.4.100", []Host{
+		"three-hosts": {"10.10.4.100", []Router{
 			host("lb1", "192.168.0.1/24", "10.10.4.10/16"), host("lb2", "10.10.4.11/16"), host("lb3", "10.10.4.12/16"),
 		}},
-		"other-virtual-address": {"10.10.4.100", []Host{
+		"other-virtual-address": {"10.10.4.100", []Router{
 			{Name: "lb1", Address: netip.MustParseAddr("10.10.4.10"), Interfaces: map[string][]netip.Prefix{
 				"eth0": {netip.MustParsePrefix("10.10.4.1/16"), netip.MustParsePrefix("10.10.4.10/16"), netip.MustParsePrefix("10.10.4.100/16")},
 			}},
 			host("lb2", "10.10.4.11/16"),
 		}},
-		"ipv6": {"fd00:4::100", []Host{host("lb1", "10.10.4.10/16", "fd00:4::10/64"), host("lb2", "fd00:4::11/64")}},
+		"ipv6": {"fd00:4::100", []Router{host("lb1", "10.10.4.10/16", "fd00:4::10/64"), host("lb2", "fd00:4::11/64")}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			instances, err := Plan(netip.MustParseAddr(c.address), c.hosts)
@@ -50,7 +50,7 @@ func TestConfig(t *testing.T) {
 }
 
 func TestAddressOutsideTheNetwork(t *testing.T) {
-	_, err := Plan(netip.MustParseAddr("10.10.4.100"), []Host{host("lb1", "10.10.4.10/24"), host("lb2", "10.10.5.10/24")})
+	_, err := Plan(netip.MustParseAddr("10.10.4.100"), []Router{host("lb1", "10.10.4.10/24"), host("lb2", "10.10.5.10/24")})
 	if err == nil || !strings.Contains(err.Error(), "isn't in a network of lb2") {
 		t.Error(err)
 	}
@@ -71,7 +71,7 @@ func TestRouterID(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			one, two := host("lb1", "10.10.4.10/16"), host("lb2", "10.10.4.11/16")
 			one.Included, two.Others = []byte(c.included), []byte(c.others)
-			instances, err := Plan(netip.MustParseAddr("10.10.4.100"), []Host{one, two})
+			instances, err := Plan(netip.MustParseAddr("10.10.4.100"), []Router{one, two})
 			if err != nil || instances[0].RouterID != c.want || instances[1].RouterID != c.want {
 				t.Errorf("got %+v, %v, want ID %d", instances, err, c.want)
 			}

@@ -20,7 +20,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 )
 
-// DialFunc opens a connection. For a connection from a host, use DialContext of host.Host.
+// DialFunc opens a connection. For a connection from a host, use DialContext of host.Conn.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // Cluster is a client for the API of one cluster.

@@ -27,7 +27,7 @@ func (c Client) State(ctx context.Context) (*wire.Report, error) {
 }
 
 // Apply requests a list of servers.
-func (c Client) Apply(ctx context.Context, servers []wire.Server) (*wire.Response, error) {
+func (c Client) Apply(ctx context.Context, servers []wire.BackendServer) (*wire.Response, error) {
 	return c.send(ctx, &wire.Request{Apply: &wire.Apply{Servers: servers}})
 }
 

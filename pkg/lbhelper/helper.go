@@ -101,9 +101,9 @@ func (h *Helper) change(ctx context.Context, request *wire.Apply) (*wire.Respons
 
 // apply checks the servers against the policy, plans the changes and makes them.
 func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response, error) {
-	servers := make([]haproxy.Server, len(request.Servers))
+	servers := make([]haproxy.BackendServer, len(request.Servers))
 	for i, server := range request.Servers {
-		servers[i] = haproxy.Server(server)
+		servers[i] = haproxy.BackendServer(server)
 	}
 	current, err := h.balancer.Current(ctx)
 	if err != nil {

@@ -73,9 +73,9 @@ func prepareReal(t *testing.T) *real {
 // launch writes the configuration and starts HAProxy.
 func (h *real) launch(numbers ...int) {
 	h.t.Helper()
-	var servers []haproxy.Server
+	var servers []haproxy.BackendServer
 	for _, n := range numbers {
-		servers = append(servers, haproxy.Server(controller(n)))
+		servers = append(servers, haproxy.BackendServer(controller(n)))
 	}
 	spec, err := h.policy.Spec().FitTo(nil, haproxy.Others{})
 	if err != nil {
@@ -91,12 +91,12 @@ func (h *real) launch(numbers ...int) {
 	h.t.Cleanup(h.stop)
 }
 
-func controller(n int) wire.Server {
-	return wire.Server{Name: fmt.Sprintf("cp%d", n), Address: netip.AddrFrom4([4]byte{127, 0, 1, byte(n)}), Active: true}
+func controller(n int) wire.BackendServer {
+	return wire.BackendServer{Name: fmt.Sprintf("cp%d", n), Address: netip.AddrFrom4([4]byte{127, 0, 1, byte(n)}), Active: true}
 }
 
-func controllers(numbers ...int) []wire.Server {
-	servers := make([]wire.Server, len(numbers))
+func controllers(numbers ...int) []wire.BackendServer {
+	servers := make([]wire.BackendServer, len(numbers))
 	for i, n := range numbers {
 		servers[i] = controller(n)
 	}
@@ -113,7 +113,7 @@ func (h *real) State(ctx context.Context) (*wire.Report, error) {
 }
 
 // Apply requests these servers.
-func (h *real) Apply(ctx context.Context, servers []wire.Server) (*wire.Response, error) {
+func (h *real) Apply(ctx context.Context, servers []wire.BackendServer) (*wire.Response, error) {
 	return h.send(ctx, wire.Request{Apply: &wire.Apply{Servers: servers}})
 }
 
@@ -238,7 +238,7 @@ func (h *real) apply(numbers ...int) *wire.Response {
 	return applied
 }
 
-func (h *real) refused(servers []wire.Server, text string) {
+func (h *real) refused(servers []wire.BackendServer, text string) {
 	h.t.Helper()
 	before, err := os.ReadFile(h.policy.ConfigPath)
 	if err != nil {
@@ -309,7 +309,7 @@ func TestHAProxyIsProtectedFromUnsafeChanges(t *testing.T) {
 	h.refused(nil, "no active server")
 	h.refused(controllers(1), "at once")
 	h.refused(controllers(4), "at once")
-	outside := append(controllers(1, 2, 3), wire.Server{Name: "evil", Address: netip.MustParseAddr("192.0.2.1"), Active: true})
+	outside := append(controllers(1, 2, 3), wire.BackendServer{Name: "evil", Address: netip.MustParseAddr("192.0.2.1"), Active: true})
 	h.refused(outside, "doesn't allow the address")
 	many := controllers(1, 2, 3)
 	for n := 4; n <= DefaultMaxServers+1; n++ {
@@ -411,7 +411,7 @@ func TestHAProxyLockedByAnotherProcess(t *testing.T) {
 func TestHAProxySendsNoTrafficToUnhealthyServer(t *testing.T) {
 	h := newReal(t, 1)
 	h.awaitUp(1)
-	dead := wire.Server{Name: "dead", Address: netip.MustParseAddr("127.0.1.77"), Active: true}
+	dead := wire.BackendServer{Name: "dead", Address: netip.MustParseAddr("127.0.1.77"), Active: true}
 	if _, err := h.Apply(t.Context(), append(controllers(1, 2), dead)); wire.KindOf(err) != wire.Unchecked {
 		t.Errorf("%v", err)
 	}

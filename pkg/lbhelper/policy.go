@@ -101,7 +101,7 @@ func (p *Policy) Spec() haproxy.Spec {
 }
 
 // check returns everything about the new servers that the policy doesn't allow, given the current state of HAProxy.
-func (p *Policy) check(current *haproxy.Current, servers []haproxy.Server) error {
+func (p *Policy) check(current *haproxy.Current, servers []haproxy.BackendServer) error {
 	var errs []error
 	if len(servers) > p.MaxServers {
 		errs = append(errs, fmt.Errorf("%d servers exceed the limit of %d: raise maxServers in lb-helper.json on this host",
@@ -114,7 +114,7 @@ func (p *Policy) check(current *haproxy.Current, servers []haproxy.Server) error
 				"spec.syncer.networks in the cluster file, and run kubectl ha-init", s.Name, s.Address))
 		}
 	}
-	if !slices.ContainsFunc(servers, func(s haproxy.Server) bool { return s.Active }) {
+	if !slices.ContainsFunc(servers, func(s haproxy.BackendServer) bool { return s.Active }) {
 		errs = append(errs, haproxy.ErrNoActiveServer)
 	}
 	up, gone := removed(current, servers)
@@ -140,7 +140,7 @@ func hasServer(current *haproxy.Current, address netip.Addr) bool {
 
 // removed returns how many addresses receive traffic now, and lists those that no longer will. Unhealthy servers don't count. If
 // HAProxy is running but can't be queried, the enabled servers in its file count as healthy.
-func removed(current *haproxy.Current, servers []haproxy.Server) (up int, gone []string) {
+func removed(current *haproxy.Current, servers []haproxy.BackendServer) (up int, gone []string) {
 	serving := map[netip.Addr]bool{}
 	if current.Running && current.Runtime == nil {
 		for _, s := range current.Slots {
@@ -157,7 +157,7 @@ func removed(current *haproxy.Current, servers []haproxy.Server) (up int, gone [
 			continue
 		}
 		up++
-		if !slices.ContainsFunc(servers, func(want haproxy.Server) bool { return want.Active && want.Address == address }) {
+		if !slices.ContainsFunc(servers, func(want haproxy.BackendServer) bool { return want.Active && want.Address == address }) {
 			gone = append(gone, address.String())
 		}
 	}

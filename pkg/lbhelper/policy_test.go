@@ -70,13 +70,13 @@ func TestParsePolicyReportsErrors(t *testing.T) {
 	}
 }
 
-func server(n byte, active bool) haproxy.Server {
+func server(n byte, active bool) haproxy.BackendServer {
 	address := netip.AddrFrom4([4]byte{10, 10, n, 2})
-	return haproxy.Server{Name: "cp-" + string('0'+rune(n)), Address: address, Active: active}
+	return haproxy.BackendServer{Name: "cp-" + string('0'+rune(n)), Address: address, Active: active}
 }
 
 // running returns a running HAProxy that has these servers and an unused line in every backend.
-func running(policy *Policy, status string, servers ...haproxy.Server) *haproxy.Current {
+func running(policy *Policy, status string, servers ...haproxy.BackendServer) *haproxy.Current {
 	current := &haproxy.Current{Spec: policy.Spec(), Running: true, HasBlock: true, Runtime: &haproxy.Runtime{PID: 1}}
 	for _, backend := range current.Spec.Backends() {
 		for i, s := range servers {
@@ -95,31 +95,31 @@ func running(policy *Policy, status string, servers ...haproxy.Server) *haproxy.
 func TestPolicyCheck(t *testing.T) {
 	policy := testPolicy(t)
 	policy.MaxServers = 4
-	three := []haproxy.Server{server(1, true), server(2, true), server(3, true)}
-	outside := haproxy.Server{Name: "evil", Address: netip.MustParseAddr("192.0.2.1"), Active: true}
+	three := []haproxy.BackendServer{server(1, true), server(2, true), server(3, true)}
+	outside := haproxy.BackendServer{Name: "evil", Address: netip.MustParseAddr("192.0.2.1"), Active: true}
 	unresponsive := &haproxy.Current{Spec: policy.Spec(), Running: true, Slots: haproxy.NewSlots(three, 1)}
-	with := func(servers ...haproxy.Server) []haproxy.Server { return append(servers, three...) }
+	with := func(servers ...haproxy.BackendServer) []haproxy.BackendServer { return append(servers, three...) }
 	up, down := running(policy, "UP", three...), running(policy, "DOWN", three...)
-	localhost := haproxy.Server{Name: "a", Address: netip.MustParseAddr("127.0.0.1"), Active: true}
+	localhost := haproxy.BackendServer{Name: "a", Address: netip.MustParseAddr("127.0.0.1"), Active: true}
 	const removal, network = "at once", "doesn't allow the address"
 	for name, c := range map[string]struct {
 		current *haproxy.Current
-		want    []haproxy.Server
+		want    []haproxy.BackendServer
 		refused string
 	}{
 		"no change":                        {up, three, ""},
 		"add one":                          {up, with(server(4, true)), ""},
 		"remove one":                       {up, three[:2], ""},
-		"disable one":                      {up, []haproxy.Server{server(1, false), server(2, true), server(3, true)}, ""},
+		"disable one":                      {up, []haproxy.BackendServer{server(1, false), server(2, true), server(3, true)}, ""},
 		"remove two":                       {up, three[:1], "can't remove 10.10.2.2, 10.10.3.2 at once"},
-		"remove one and disable one":       {up, []haproxy.Server{server(1, true), server(2, false)}, removal},
-		"replace all":                      {up, []haproxy.Server{server(4, true)}, removal},
-		"replace all unhealthy servers":    {down, []haproxy.Server{server(4, true)}, ""},
+		"remove one and disable one":       {up, []haproxy.BackendServer{server(1, true), server(2, false)}, removal},
+		"replace all":                      {up, []haproxy.BackendServer{server(4, true)}, removal},
+		"replace all unhealthy servers":    {down, []haproxy.BackendServer{server(4, true)}, ""},
 		"remove the last one":              {running(policy, "UP", three[0]), nil, "no active server"},
-		"keep only a disabled one":         {down, []haproxy.Server{server(1, false)}, "no active server"},
+		"keep only a disabled one":         {down, []haproxy.BackendServer{server(1, false)}, "no active server"},
 		"add one outside the networks":     {up, with(outside), network},
-		"add HAProxy itself":               {running(policy, "UP"), []haproxy.Server{localhost}, network},
-		"add a disabled one outside":       {up, with(haproxy.Server{Name: "x", Address: outside.Address}), network},
+		"add HAProxy itself":               {running(policy, "UP"), []haproxy.BackendServer{localhost}, network},
+		"add a disabled one outside":       {up, with(haproxy.BackendServer{Name: "x", Address: outside.Address}), network},
 		"keep one outside the networks":    {running(policy, "UP", with(outside)...), with(outside), ""},
 		"add too many":                     {up, with(server(4, true), server(5, true)), "exceed the limit of 4"},
 		"HAProxy hasn't started":           {&haproxy.Current{Spec: policy.Spec()}, three, ""},

@@ -49,7 +49,7 @@ func down(addresses ...string) func(*fakeCluster) {
 
 func withLearner(c *fakeCluster) {
 	c.Add(etcdtest.Learner(0xd4, "cp4", "10.10.3.2"))
-	c.Hosts["10.10.3.2"] = machinetest.NewHost(c.t, config.Connection{SSH: &config.SSH{Address: "10.10.3.2"}}, "cp4", "10.10.3.2")
+	c.Hosts["10.10.3.2"] = machinetest.NewConn(c.t, config.Connection{SSH: &config.SSH{Address: "10.10.3.2"}}, "cp4", "10.10.3.2")
 	c.ControlPlane("10.10.3.2")
 }
 

@@ -37,7 +37,7 @@ func (l *removal) health(op *operation.Operation) []operation.Check {
 			return "deleted", err
 		}},
 		{Name: "load balancer", Run: op.CheckAPI},
-		op.CheckServers(func() ([]haproxy.Server, bool) {
+		op.CheckServers(func() ([]haproxy.BackendServer, bool) {
 			servers, complete := cp.MemberServers()
 			for i, s := range servers {
 				servers[i].Active = !slices.ContainsFunc(l.down, func(m etcd.Member) bool { return m.HasAddress(s.Address) })

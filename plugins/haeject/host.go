@@ -106,7 +106,7 @@ func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *con
 }
 
 // removeEntry removes the host's entry from the cluster file.
-func removeEntry(title string, o *operation.Options, l removalOptions, entry *config.Host) step.Step {
+func removeEntry(title string, o *operation.Options, l removalOptions, entry *config.HostEntry) step.Step {
 	return step.Step{
 		ID:    "remove-from-file",
 		Title: title,
@@ -142,7 +142,7 @@ func removeEntry(title string, o *operation.Options, l removalOptions, entry *co
 
 // editedFile returns the cluster file before and after the removal of the host's entry. after is nil if the file has no such entry. A
 // replacement's entry is added first, because the file needs at least one controller.
-func (l removalOptions) editedFile(name string, entry *config.Host) (before, after []byte, err error) {
+func (l removalOptions) editedFile(name string, entry *config.HostEntry) (before, after []byte, err error) {
 	if l.ReplacedBy != nil {
 		before, err = l.ReplacedBy.Entries.Text()
 	} else if before, err = os.ReadFile(name); err != nil {

@@ -162,7 +162,7 @@ func nodeName(found []identity, k0sName string) string {
 	}
 	for _, i := range found { // older versions of k0s don't write it into the EtcdMember
 		if i.host != nil && i.host.Inspected && i.host.Running() {
-			running := config.Host{InstallFlags: i.host.Status().Args}
+			running := config.HostEntry{InstallFlags: i.host.Status().Args}
 			return cmp.Or(running.NodeName(), k0sName)
 		}
 	}

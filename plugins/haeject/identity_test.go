@@ -16,7 +16,7 @@ import (
 
 // fileHost returns a controller in the file. Without a name, it's unreachable.
 func fileHost(address, name string, others ...string) *controlplane.Controller {
-	m := &controlplane.Controller{Machine: &machine.Machine{Entry: &config.Host{
+	m := &controlplane.Controller{Machine: &machine.Machine{Entry: &config.HostEntry{
 		Conn: config.Connection{SSH: &config.SSH{Address: address, User: "root", Port: 22}}, Role: config.RoleController,
 	}}}
 	if name != "" {

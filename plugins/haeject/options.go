@@ -22,7 +22,7 @@ type Options struct {
 	SkipSnapshot bool
 	ReplaceWith  string // [USER@]HOST[:PORT]; empty for none
 
-	workers []*config.Host // in the cluster file; the command only connects to them if NODE isn't a controller
+	workers []*config.HostEntry // in the cluster file; the command only connects to them if NODE isn't a controller
 	now     func() time.Time
 }
 

@@ -41,7 +41,7 @@ type Replacement struct {
 }
 
 // Host returns the new controller's host.
-func (r *Replacement) Host() *config.Host { return r.Growth.Wanted[0] }
+func (r *Replacement) Host() *config.HostEntry { return r.Growth.Wanted[0] }
 
 // removal is the controller to remove. Everything except its progress is known before the first step.
 type removal struct {
@@ -57,7 +57,7 @@ type subject struct {
 	names      []string                 // lowercase
 	addresses  []netip.Addr             // possible addresses in HAProxy; messages show the first one
 	host       *controlplane.Controller // nil if the host is unreachable or not in the cluster file
-	entry      *config.Host             // in the cluster file; nil if it has none
+	entry      *config.HostEntry        // in the cluster file; nil if it has none
 	problem    error                    // why the host is unreachable
 	member     etcd.Member              // its ID is 0 if etcd doesn't have the member
 	identified bool                     // its member ID is known, even if etcd no longer has the member
@@ -125,7 +125,7 @@ func (l *removal) name() string {
 func (l *removal) target() loadbalancer.Target {
 	t := loadbalancer.Target{Name: l.name()}
 	for _, address := range l.addresses {
-		t.Servers = append(t.Servers, haproxy.Server{Name: t.Name, Address: address})
+		t.Servers = append(t.Servers, haproxy.BackendServer{Name: t.Name, Address: address})
 	}
 	return t
 }
@@ -145,7 +145,7 @@ func (l *removal) gone() bool { return len(l.names) == 0 }
 // host isn't in the file, poll doesn't connect to the address in etcd.
 func (l *removal) poll(ctx context.Context, cp *controlplane.ControlPlane) (etcd.State, map[uint64]controlplane.Etcd) {
 	connection := config.Connection{SSH: &config.SSH{Address: l.member.PeerHost()}}
-	others := []*controlplane.Controller{{Machine: &machine.Machine{Entry: &config.Host{Conn: connection}}}}
+	others := []*controlplane.Controller{{Machine: &machine.Machine{Entry: &config.HostEntry{Conn: connection}}}}
 	if l.host != nil {
 		others = append(others, l.host)
 	}
@@ -314,9 +314,9 @@ func (l *removal) joinsBeforeRemoval() int {
 }
 
 // stillServing returns the controller's server if it receives traffic while its replacement joins.
-func (l *removal) stillServing() []haproxy.Server {
+func (l *removal) stillServing() []haproxy.BackendServer {
 	if l.ReplacedBy == nil || l.first || l.host == nil {
 		return nil
 	}
-	return []haproxy.Server{{Name: l.name(), Address: l.host.Address, Active: true}}
+	return []haproxy.BackendServer{{Name: l.name(), Address: l.host.Address, Active: true}}
 }

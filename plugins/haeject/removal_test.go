@@ -139,7 +139,7 @@ func TestOldAddressOfReinstalledHostIsNotUsed(t *testing.T) {
 	w := newWorld(t, moved, func(w *world) {
 		w.Hosts["10.10.3.3"].State.Hostname = "cp2"
 		reinstall(w.Hosts["10.10.3.3"])
-		w.Hosts["10.10.1.2"] = machinetest.NewHost(w.t, config.Connection{}, "stranger", "10.10.1.2")
+		w.Hosts["10.10.1.2"] = machinetest.NewConn(w.t, config.Connection{}, "stranger", "10.10.1.2")
 	})
 	l := w.find(removalOptions{Name: "cp2"})
 	w.state(l)
@@ -246,16 +246,14 @@ func TestUnreachableHostIsFoundByEtcdAndAPI(t *testing.T) {
 }
 
 func TestArgumentIsNotAController(t *testing.T) {
-	for argument, c := range map[string]struct {
-		code int
-		says string
-	}{
-		"cp9": {cli.ExitError, "it may have been removed already"},
-		"w1":  {cli.ExitUsage, "w1 is a worker"},
-	} {
-		_, err := findRemoval(t.Context(), newWorld(t).cp(), removalOptions{Name: argument})
-		if cli.ExitCode(err) != c.code || !strings.Contains(err.Error(), c.says) {
+	for argument, isWorker := range map[string]bool{"cp9": false, "w1": true, "10.10.20.2": true} {
+		w, r := newWorld(t), removalOptions{Name: argument}
+		if _, err := findRemoval(t.Context(), w.cp(), r); !errors.Is(err, errUnknown) {
 			t.Errorf("%s: got %v", argument, err)
+		}
+		found, err := findWorker(t.Context(), w.op, r, w.File.Cluster.Workers())
+		if err != nil || (found != nil) != isWorker || isWorker && (found.name() != "w1" || found.entry == nil) {
+			t.Errorf("%s: got %+v, %v", argument, found, err)
 		}
 	}
 }
@@ -294,7 +292,7 @@ func TestJudge(t *testing.T) {
 func fiveMembers(w *world) {
 	w.Add(etcdtest.Member(0xd4, "cp4", "10.10.3.2"))
 	w.Add(etcdtest.Member(0xe5, "cp5", "10.10.5.2"))
-	w.Hosts["10.10.3.2"] = machinetest.NewHost(w.t, config.Connection{SSH: &config.SSH{Address: "10.10.3.2"}}, "cp4", "10.10.3.2")
+	w.Hosts["10.10.3.2"] = machinetest.NewConn(w.t, config.Connection{SSH: &config.SSH{Address: "10.10.3.2"}}, "cp4", "10.10.3.2")
 	w.ControlPlane("10.10.3.2")
 	dead("10.10.2.2")(w)
 	w.Silent[0xe5] = true
@@ -396,7 +394,7 @@ const endAPI = `pid=$(cat /run/k0s/kube-apiserver.pid 2>/dev/null) || exit 0
 [ "$(cat "/proc/$pid/comm" 2>/dev/null)" != kube-apiserver ] || kill -TERM "$pid"`
 
 // host returns the host of the controller to remove.
-func (w *world) host(l *removal) *machinetest.Host { return w.Hosts[l.entry.Conn.Address()] }
+func (w *world) host(l *removal) *machinetest.Conn { return w.Hosts[l.entry.Conn.Address()] }
 
 func withoutLooks(log string) string {
 	var lines []string
@@ -504,7 +502,7 @@ func TestSkipAwaitQuiet(t *testing.T) {
 // reinstalled makes cp3's host a machine without k0s. Other software may use its pod network.
 func reinstalled(w *world) { reinstall(w.Hosts["10.10.2.2"]) }
 
-func reinstall(h *machinetest.Host) {
+func reinstall(h *machinetest.Conn) {
 	h.Files = map[string]string{}
 	h.State.K0sPath, h.State.K0sVersion, h.State.Services = "", "", map[string]string{}
 }

@@ -22,7 +22,7 @@ func newReplacementWorld(t *testing.T, controller string, change ...func(w *worl
 	t.Helper()
 	const third = "    - {role: controller, ssh: {address: 10.10.2.2, user: ops}}\n"
 	w := newWorldOf(t, strings.Replace(machinetest.ClusterFile, third, third+"    - {role: controller, ssh: {address: 10.10.5.2, user: root}}\n", 1), change...)
-	by := []*config.Host{w.File.Cluster.Find("10.10.5.2")}
+	by := []*config.HostEntry{w.File.Cluster.Find("10.10.5.2")}
 	return w, removalOptions{Name: controller, ReplacedBy: &Replacement{Growth: operation.Growth{Wanted: by}}}
 }
 

@@ -23,9 +23,9 @@ import (
 // worker is the worker to remove. It has a Node, an entry in the cluster file, or both.
 type worker struct {
 	removalOptions
-	node  *kube.Node       // nil if it has none
-	entry *config.Host     // in the cluster file; nil if it has none
-	host  *machine.Machine // may be unreachable
+	node  *kube.Node        // nil if it has none
+	entry *config.HostEntry // in the cluster file; nil if it has none
+	host  *machine.Machine  // may be unreachable
 }
 
 // removeWorker removes the worker that the argument names. If there's none, it returns the error unknown.
@@ -57,7 +57,7 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 }
 
 // findWorker finds a worker by the name or address of its Node, or of its entry. It returns nil if there's none.
-func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, entries []*config.Host) (*worker, error) {
+func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, entries []*config.HostEntry) (*worker, error) {
 	nodes, err := op.ControlPlane.Nodes(ctx)
 	if err != nil {
 		return nil, err
@@ -67,8 +67,8 @@ func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, 
 	named := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool {
 		return !strings.EqualFold(n.Name, r.Name) && !slices.Contains(n.Addresses, address.Unmap())
 	})
-	listed := slices.DeleteFunc(slices.Clone(entries), func(h *config.Host) bool {
-		return (&config.Cluster{Hosts: []*config.Host{h}}).Find(r.Name) == nil
+	listed := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool {
+		return (&config.Cluster{Hosts: []*config.HostEntry{h}}).Find(r.Name) == nil
 	})
 	w := &worker{removalOptions: r}
 	switch {
@@ -88,7 +88,7 @@ func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, 
 	return w, ctx.Err()
 }
 
-func inspect(ctx context.Context, op *operation.Operation, entries []*config.Host) []*machine.Machine {
+func inspect(ctx context.Context, op *operation.Operation, entries []*config.HostEntry) []*machine.Machine {
 	op.InspectWorkers(ctx, entries)
 	return slices.Concat(op.Workers, op.UnreachableWorkers())
 }
@@ -105,9 +105,9 @@ func nodeOf(m *machine.Machine, nodes []kube.Node) *kube.Node {
 }
 
 // hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the Node's address.
-func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries []*config.Host) *machine.Machine {
-	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.Host) bool { return !operation.IsNodeOf(n, h) })
-	for _, candidates := range [][]*config.Host{likely, entries} {
+func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries []*config.HostEntry) *machine.Machine {
+	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool { return !operation.IsNodeOf(n, h) })
+	for _, candidates := range [][]*config.HostEntry{likely, entries} {
 		for _, m := range inspect(ctx, op, candidates) {
 			if nodeOf(m, []kube.Node{n}) != nil {
 				return m
@@ -118,11 +118,11 @@ func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries [
 	if len(n.Addresses) > 0 {
 		address = n.Addresses[0].String()
 	}
-	m := &machine.Machine{Entry: &config.Host{Role: config.RoleWorker, Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
+	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
 	if flags := op.Options.Discovery; flags != nil {
 		m.Entry.DataDir = flags.DataDir
 	}
-	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Remote, error) {
+	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 		return op.ControlPlane.ConnectUnlisted(ctx, m.Entry)
 	}, func(ctx context.Context) error {
 		if m.Node([]kube.Node{n}) == nil {

@@ -57,7 +57,7 @@ func checkAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadba
 				"balancer host", address, m.Conn.Name())}
 		}
 	}
-	if slices.ContainsFunc(lb.Hosts, func(h *loadbalancer.Host) bool { return h.Facts.Firewalld }) {
+	if slices.ContainsFunc(lb.Hosts, func(h *loadbalancer.HAProxyMachine) bool { return h.Facts.Firewalld }) {
 		return nil // a later step opens the ports
 	}
 	// NAT may forward the address to a load balancer.
@@ -69,7 +69,7 @@ func checkAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadba
 }
 
 // resolve returns the IP addresses of the load balancer. It resolves a name on the host, because k0s does that, too.
-func resolve(ctx context.Context, conn machine.Remote, address string) ([]netip.Addr, error) {
+func resolve(ctx context.Context, conn machine.Conn, address string) ([]netip.Addr, error) {
 	found, err := machine.Resolve(ctx, conn, address)
 	if err != nil {
 		return nil, fmt.Errorf("resolving the load balancer's address %s: %w", address, err)
@@ -79,7 +79,7 @@ func resolve(ctx context.Context, conn machine.Remote, address string) ([]netip.
 
 // holds reports whether the host has one of the addresses, or whether keepalived is configured to assign it. keepalived may only
 // do that once HAProxy runs.
-func holds(ctx context.Context, h *loadbalancer.Host, addresses []netip.Addr) (bool, error) {
+func holds(ctx context.Context, h *loadbalancer.HAProxyMachine, addresses []netip.Addr) (bool, error) {
 	for _, address := range addresses {
 		if slices.Contains(h.Facts.Addresses, address) {
 			return true, nil
@@ -142,7 +142,7 @@ func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbala
 }
 
 // dial tries to connect until ctx ends. If mayRefuse is set, a refused connection counts as success.
-func dial(ctx context.Context, from machine.Remote, target string, mayRefuse bool) error {
+func dial(ctx context.Context, from machine.Conn, target string, mayRefuse bool) error {
 	return kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
 		conn, err := from.DialContext(ctx, "tcp", target)
 		if err == nil {

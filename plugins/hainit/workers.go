@@ -149,7 +149,7 @@ func unlistedWorkers(ctx context.Context, cp *controlplane.ControlPlane, hosts [
 	var lines []string
 	for _, n := range nodes {
 		listed := slices.ContainsFunc(hosts, func(m *machine.Machine) bool { return m.Node([]kube.Node{n}) != nil }) ||
-			slices.ContainsFunc(cp.File.Cluster.Workers(), func(h *config.Host) bool { return operation.IsNodeOf(n, h) })
+			slices.ContainsFunc(cp.File.Cluster.Workers(), func(h *config.HostEntry) bool { return operation.IsNodeOf(n, h) })
 		if !n.ControlPlane && !listed {
 			lines = append(lines, fmt.Sprintf("worker %s isn't in the cluster file: if the server in its "+
 				"/var/lib/k0s/kubelet.conf is a controller, change it to %s and restart k0sworker", n.Name,

@@ -20,7 +20,7 @@ import (
 // change, and the next run starts it.
 func TestRepointWhileK0sIsStopped(t *testing.T) {
 	const conf = "/var/lib/k0s/kubelet.conf"
-	run := func(fail map[string]error) (h *machinetest.Host, failure error) {
+	run := func(fail map[string]error) (h *machinetest.Conn, failure error) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2")
 		w.JoinWorker("10.10.20.2", "https://10.10.0.2:6443", machinetest.CA)

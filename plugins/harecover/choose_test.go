@@ -96,11 +96,11 @@ func TestHostsThatRespondAreNotLost(t *testing.T) {
 		"refuses the login": {errors.New("the host accepts none of the keys"), "root@10.10.1.2:22: this host responds again"},
 	} {
 		r := lostQuorum(t)
-		r.silent = []*controlplane.Controller{{Machine: &machine.Machine{Entry: &config.Host{
+		r.silent = []*controlplane.Controller{{Machine: &machine.Machine{Entry: &config.HostEntry{
 			Conn: config.Connection{SSH: &config.SSH{Address: "10.10.1.2", User: "root", Port: 22}},
 		}}}}
-		err := r.checkLost(t.Context(), func(_ context.Context, conn config.Connection) (machine.Remote, error) {
-			return machinetest.NewHost(t, conn, "cp2"), c.err
+		err := r.checkLost(t.Context(), func(_ context.Context, conn config.Connection) (machine.Conn, error) {
+			return machinetest.NewConn(t, conn, "cp2"), c.err
 		})
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q", name, err, c.want)

@@ -116,8 +116,8 @@ const routeTimeout = 15 * time.Second
 
 // route makes the survivor HAProxy's only server.
 func route(title string, lb *loadbalancer.LoadBalancer, r *recovery) step.Step {
-	servers := func() ([]haproxy.Server, bool) {
-		return []haproxy.Server{{Name: r.survivor.Name(), Address: r.survivor.Address, Active: true}}, true
+	servers := func() ([]haproxy.BackendServer, bool) {
+		return []haproxy.BackendServer{{Name: r.survivor.Name(), Address: r.survivor.Address, Active: true}}, true
 	}
 	s := loadbalancer.Configure("route-to-survivor", title, lb, servers, nil)
 	configure := s.Run

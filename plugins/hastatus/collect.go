@@ -29,7 +29,7 @@ type state struct {
 	balancers []health.LoadBalancer
 	balancer  *health.Row // the health of the load balancer if it isn't HAProxy; nil if it is
 	servers   []health.APIServer
-	machines  []health.Machine
+	machines  []health.MachineState
 	hosts     health.Membership
 	etcd      etcd.State
 	holder    *health.Row // the health of the virtual address; nil if there's none
@@ -163,7 +163,7 @@ func (s *state) ask(ctx context.Context, cp *controlplane.ControlPlane, lb *load
 	s.hosts = cp.Membership(ctx, s.etcd, others)
 	s.hosts.File, s.hosts.Flags, s.hosts.Objects = s.file, s.flags, s.objects
 	s.servers = slices.DeleteFunc(s.servers, func(server health.APIServer) bool {
-		return slices.ContainsFunc(s.hosts.Hosts, func(h health.Host) bool { return h.Name == server.Name && !h.Joined })
+		return slices.ContainsFunc(s.hosts.Hosts, func(h health.ControllerState) bool { return h.Name == server.Name && !h.Joined })
 	})
 }
 
@@ -199,12 +199,12 @@ func (s *state) upgrading() []string {
 
 // controllers returns the servers that the load balancer should have: one for each etcd voter. During an upgrade, they can be inactive. Those that
 // aren't in the file can be missing, because ha-join adds both.
-func (s *state) controllers(upgrading []string) []haproxy.Server {
-	var servers []haproxy.Server
+func (s *state) controllers(upgrading []string) []haproxy.BackendServer {
+	var servers []haproxy.BackendServer
 	for _, m := range s.etcd.Members {
 		if address, err := netip.ParseAddr(m.PeerHost()); err == nil && !m.Idle() {
 			active := !slices.Contains(upgrading, m.Name) && !m.In(s.hosts.Unlisted)
-			servers = append(servers, haproxy.Server{Name: m.Name, Address: address.Unmap(), Active: active})
+			servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: active})
 		}
 	}
 	return servers

@@ -61,7 +61,7 @@ func checkChanges(u *drift.Update) error {
 	}
 	const fix = "correct the cluster file, or remove the host with `kubectl ha-eject` and add it again"
 	running, wanted := k0s.Status{Args: u.Service.Args}, k0s.Status{Args: u.Install.Args()}
-	name := cmp.Or((&config.Host{InstallFlags: running.Args}).NodeName(), u.Name())
+	name := cmp.Or((&config.HostEntry{InstallFlags: running.Args}).NodeName(), u.Name())
 	switch {
 	case running.KubeletRootDir() != wanted.KubeletRootDir():
 		return errors.New("kubeletRootDir can't change on a running host: " + fix)

@@ -220,7 +220,7 @@ func absent(servers []server) bool { return len(servers) == 0 }
 
 // eye reads the state of one HAProxy from its runtime API, over SSH.
 type eye struct {
-	host *host.Host
+	host *host.Conn
 	look *look // opened on first use
 	// anew opens a new connection for each query. After a reload, old connections still belong to the old process.
 	anew bool

@@ -41,7 +41,7 @@ func (s *site) openSSH(user, name string) config.Connection {
 	return config.Connection{OpenSSH: &config.OpenSSH{Address: c.Address, User: c.User, KeyPath: c.KeyPath}}
 }
 
-func (s *site) connect(connector *host.Connector, conn config.Connection) *host.Host {
+func (s *site) connect(connector *host.Connector, conn config.Connection) *host.Conn {
 	s.t.Helper()
 	h, err := connector.Connect(s.t.Context(), conn)
 	if err != nil {
@@ -145,7 +145,7 @@ func TestHostsOverSSH(t *testing.T) {
 }
 
 // checkRoot runs commands as root, and tests files, facts, connections and locks.
-func (s *site) checkRoot(t *testing.T, h *host.Host) {
+func (s *site) checkRoot(t *testing.T, h *host.Conn) {
 	ctx := t.Context()
 	if out, err := h.Output(ctx, "id -u; cat", strings.NewReader("by stdin")); err != nil || out != "0\nby stdin" {
 		t.Fatalf("output %q, %v", out, err)
@@ -198,7 +198,7 @@ func (s *site) checkRoot(t *testing.T, h *host.Host) {
 }
 
 // checkLockFile checks that other users can't hold the lock.
-func (s *site) checkLockFile(name string, h *host.Host) {
+func (s *site) checkLockFile(name string, h *host.Conn) {
 	const path = "/run/kubectl-ha/control-plane.lock"
 	unlock, err := h.Lock(s.t.Context(), path)
 	s.must(err)
@@ -209,7 +209,7 @@ func (s *site) checkLockFile(name string, h *host.Host) {
 }
 
 // checkCancel checks that cancelling the context also ends the command on the host.
-func (s *site) checkCancel(t *testing.T, h *host.Host) {
+func (s *site) checkCancel(t *testing.T, h *host.Conn) {
 	ctx, cancel := context.WithCancel(t.Context())
 	read, write := io.Pipe()
 	done := make(chan error, 1)
@@ -325,7 +325,7 @@ func TestUploadToThreeHostsAtOnce(t *testing.T) {
 	source := s.path("k0s")
 	sum := makeFile(t, source, size)
 	connector := s.connector()
-	var hosts []*host.Host
+	var hosts []*host.Conn
 	for name, user := range map[string]string{"a": "root", "b": "ops", "c": "root"} {
 		hosts = append(hosts, s.connect(connector, s.ssh(user, name)))
 	}
@@ -334,7 +334,7 @@ func TestUploadToThreeHostsAtOnce(t *testing.T) {
 	var told atomic.Int64
 	upload := func(wantSkipped bool) time.Duration {
 		start := time.Now()
-		err := host.Each(t.Context(), hosts, 0, func(ctx context.Context, h *host.Host) error {
+		err := host.Each(t.Context(), hosts, 0, func(ctx context.Context, h *host.Conn) error {
 			file, err := os.Open(source)
 			if err != nil {
 				return err

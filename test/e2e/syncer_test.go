@@ -159,8 +159,8 @@ func (s *site) checkKey(user string, key ssh.Signer) {
 
 // checkStolenKey changes HAProxy without pause over three connections. ha-init must still get its turn.
 func (s *site) checkStolenKey(key ssh.Signer) {
-	server := func(name string, active bool) wire.Server {
-		return wire.Server{Name: name, Address: s.host(name).Address(), Active: active}
+	server := func(name string, active bool) wire.BackendServer {
+		return wire.BackendServer{Name: name, Address: s.host(name).Address(), Active: active}
 	}
 	ctx, stop := context.WithCancel(s.t.Context())
 	var thieves sync.WaitGroup
@@ -168,7 +168,7 @@ func (s *site) checkStolenKey(key ssh.Signer) {
 		client := lbclient.Client{Client: s.login("root", key)}
 		thieves.Go(func() {
 			for active := false; ctx.Err() == nil; active = !active {
-				_, err := client.Apply(ctx, []wire.Server{server(guide[0], true), server(guide[1], active)})
+				_, err := client.Apply(ctx, []wire.BackendServer{server(guide[0], true), server(guide[1], active)})
 				if err != nil && wire.KindOf(err) == "" && ctx.Err() == nil {
 					s.t.Error(err)
 					return

@@ -29,11 +29,11 @@ type Request struct {
 
 // Apply requests the servers that every backend should have.
 type Apply struct {
-	Servers []Server `json:"servers"`
+	Servers []BackendServer `json:"servers"`
 }
 
-// Server is one controller. It has a server line in each backend. The policy has the ports.
-type Server struct {
+// BackendServer is one controller. It has a server line in each backend. The policy has the ports.
+type BackendServer struct {
 	Name    string     `json:"name"`
 	Address netip.Addr `json:"address"`
 	// Active servers receive traffic. The others only have a disabled server line.

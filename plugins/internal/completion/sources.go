@@ -115,7 +115,7 @@ func hosts(_ context.Context, f flags) []candidate {
 }
 
 // controllers returns the controllers in the cluster file.
-func (f flags) controllers() []*config.Host {
+func (f flags) controllers() []*config.HostEntry {
 	path := f.value("filename")
 	if path == "" {
 		return nil

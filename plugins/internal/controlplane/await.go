@@ -88,7 +88,7 @@ func (cp *ControlPlane) awaitSeed(ctx context.Context) error {
 
 // AwaitMembers waits for the etcd members on which k0s is still starting, except for one host. If one doesn't become ready, that's not an error,
 // because later checks say what's wrong.
-func (cp *ControlPlane) AwaitMembers(ctx context.Context, except *config.Host) {
+func (cp *ControlPlane) AwaitMembers(ctx context.Context, except *config.HostEntry) {
 	_ = machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m.Entry == except || !m.BelongsToCluster() || !m.EtcdData || !m.starting() {
 			return nil

@@ -17,7 +17,7 @@ import (
 )
 
 // starts makes k0s respond on the host after this many requests without a response.
-func starts(h *machinetest.Host, silent int32) {
+func starts(h *machinetest.Conn, silent int32) {
 	answer, asked := h.Answer, new(atomic.Int32)
 	h.Answer = func(command string) (string, error) {
 		if strings.HasSuffix(command, " status -o json") && asked.Add(1) <= silent {
@@ -88,11 +88,11 @@ func TestRestartingControlPlane(t *testing.T) {
 func TestUnlistedMembersHaveTheSameKeys(t *testing.T) {
 	w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "{address: 10.10.2.2, user: ops}", "{address: 10.10.2.2, user: ops, keyPath: /key}", 1))
 	w.ControlPlane("10.10.0.2")
-	w.Hosts["10.10.9.2"] = machinetest.NewHost(t, config.Connection{}, "cp9", "10.10.9.2")
+	w.Hosts["10.10.9.2"] = machinetest.NewConn(t, config.Connection{}, "cp9", "10.10.9.2")
 	w.ControlPlane("10.10.9.2")
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(9, "cp9", "10.10.9.2"))
 	cp := New(w.Settings, w.File, Connectors{
-		Host: func(ctx context.Context, conn config.Connection) (machine.Remote, error) {
+		Host: func(ctx context.Context, conn config.Connection) (machine.Conn, error) {
 			if conn.Address() == "10.10.9.2" && (conn.SSH.User != "ops" || conn.SSH.KeyPath != "/key") {
 				return nil, errors.New("the host accepts none of the keys")
 			}

@@ -143,7 +143,7 @@ func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Membe
 			problems = append(problems, err)
 			continue
 		}
-		cp.Unlisted = append(cp.Unlisted, haproxy.Server{Name: strings.ToLower(member.Name), Address: address, Active: true})
+		cp.Unlisted = append(cp.Unlisted, haproxy.BackendServer{Name: strings.ToLower(member.Name), Address: address, Active: true})
 	}
 	return problems
 }
@@ -179,7 +179,7 @@ func (cp *ControlPlane) checkVoters(ctx context.Context, members []etcd.Member) 
 // checkUnlisted returns an error for each unreachable controller that isn't in the file. These controllers keep receiving traffic and
 // count toward etcd's quorum.
 func (cp *ControlPlane) checkUnlisted(ctx context.Context) []error {
-	return machine.Problems(host.Each(ctx, cp.Unlisted, cp.Parallel, func(ctx context.Context, s haproxy.Server) error {
+	return machine.Problems(host.Each(ctx, cp.Unlisted, cp.Parallel, func(ctx context.Context, s haproxy.BackendServer) error {
 		if slices.ContainsFunc(cp.Unreachable, func(m *Controller) bool { return m.apiReady && slices.Contains(m.addresses(), s.Address) }) {
 			return nil
 		}

@@ -67,11 +67,11 @@ func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving
 		return "", err
 	}
 	members = slices.DeleteFunc(members, func(m etcd.Member) bool { return m.Idle() || m.In(leaving) })
-	remains := func(h *config.Host) bool {
+	remains := func(h *config.HostEntry) bool {
 		return slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return m.Address.String() == h.Address() }) ||
 			slices.ContainsFunc(members, func(m etcd.Member) bool { return m.PeerHost() == h.Address() })
 	}
-	var hosts []*config.Host
+	var hosts []*config.HostEntry
 	for _, m := range cp.Controllers {
 		h := *m.Entry
 		h.PrivateAddress, h.PrivateInterface = "", ""
@@ -86,14 +86,14 @@ func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving
 	if known, err := config.ParseConfigMap(ConfigMap, []byte(before)); err == nil { // an invalid one is replaced
 		hosts = append(hosts, known.Cluster.Controllers()...)
 	}
-	var kept []*config.Host
+	var kept []*config.HostEntry
 	for _, h := range hosts {
-		again := slices.ContainsFunc(kept, func(k *config.Host) bool { return k.Address() == h.Address() })
+		again := slices.ContainsFunc(kept, func(k *config.HostEntry) bool { return k.Address() == h.Address() })
 		if !again && remains(h) {
 			kept = append(kept, h)
 		}
 	}
-	slices.SortFunc(kept, func(a, b *config.Host) int { return strings.Compare(a.Address(), b.Address()) })
+	slices.SortFunc(kept, func(a, b *config.HostEntry) int { return strings.Compare(a.Address(), b.Address()) })
 	home, err := os.UserHomeDir()
 	if err != nil {
 		home = "" // then Portable leaves out all key paths

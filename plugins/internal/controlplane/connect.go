@@ -69,7 +69,7 @@ type api struct {
 // cluster has one CA, and each API server's certificate is valid for localhost.
 type route struct {
 	mu   sync.Mutex
-	host machine.Remote
+	host machine.Conn
 }
 
 func (r *route) dial(ctx context.Context, network, address string) (net.Conn, error) {
@@ -80,7 +80,7 @@ func (r *route) dial(ctx context.Context, network, address string) (net.Conn, er
 }
 
 // redirect makes new connections go to another host.
-func (r *route) redirect(to machine.Remote) {
+func (r *route) redirect(to machine.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.host = to

@@ -29,7 +29,7 @@ type ControlPlane struct {
 	Seed *Controller
 	// Unlisted are members that aren't in Controllers: those that aren't in the file, and tolerated unreachable ones. HAProxy keeps sending
 	// traffic to them.
-	Unlisted []haproxy.Server
+	Unlisted []haproxy.BackendServer
 	// Override applies the user's SSH flags to a connection to a host that isn't in the file. It's nil without such flags.
 	Override func(config.Connection) config.Connection
 	// EtcdTimeout is how long an etcd member may take to respond before it counts as unreachable.
@@ -208,7 +208,7 @@ func (cp *ControlPlane) Disables(component string) bool {
 }
 
 // disables reports whether the host's installFlags disable a component of k0s.
-func disables(h *config.Host, component string) bool {
+func disables(h *config.HostEntry, component string) bool {
 	return (&k0s.Status{Args: h.InstallFlags}).Disables(component)
 }
 
@@ -232,16 +232,16 @@ func (cp *ControlPlane) Inspected() []*Controller {
 // Lock keeps other commands from changing the control plane. It locks a file on all reachable controllers, because other commands may reach
 // different ones. All commands use the same order, so they can't block each other.
 func (cp *ControlPlane) Lock(ctx context.Context) (unlock func(), err error) {
-	var hosts []machine.Remote
+	var hosts []machine.Conn
 	for _, m := range cp.Inspected() {
 		hosts = append(hosts, m.Conn)
 	}
-	slices.SortFunc(hosts, func(a, b machine.Remote) int { return strings.Compare(a.Name(), b.Name()) })
+	slices.SortFunc(hosts, func(a, b machine.Conn) int { return strings.Compare(a.Name(), b.Name()) })
 	return machine.LockAll(ctx, hosts, cli.LockPath, cli.LockTimeout)
 }
 
 // Exclude drops a host from cp, so that steps no longer work on it. The host itself doesn't change.
-func (cp *ControlPlane) Exclude(entry *config.Host) {
+func (cp *ControlPlane) Exclude(entry *config.HostEntry) {
 	excluded := func(m *Controller) bool { return m.Entry == entry }
 	cp.Controllers = slices.DeleteFunc(cp.Controllers, excluded)
 	cp.Unreachable = slices.DeleteFunc(cp.Unreachable, excluded)
@@ -258,25 +258,25 @@ func (cp *ControlPlane) isMember(m *Controller) bool {
 
 // MemberServers returns the backend servers for the members of the control plane. If complete is false, there may be members that
 // aren't in the list.
-func (cp *ControlPlane) MemberServers() (servers []haproxy.Server, complete bool) {
+func (cp *ControlPlane) MemberServers() (servers []haproxy.BackendServer, complete bool) {
 	all, complete := cp.ReservedServers()
-	return slices.DeleteFunc(all, func(s haproxy.Server) bool { return !s.Active }), complete
+	return slices.DeleteFunc(all, func(s haproxy.BackendServer) bool { return !s.Active }), complete
 }
 
 // ReservedServers returns the same as MemberServers, and a disabled server for each other controller in the file.
-func (cp *ControlPlane) ReservedServers() (servers []haproxy.Server, complete bool) {
+func (cp *ControlPlane) ReservedServers() (servers []haproxy.BackendServer, complete bool) {
 	return cp.servers(cp.isMember)
 }
 
 // AllServers returns the backend servers as if every controller in the file had joined.
-func (cp *ControlPlane) AllServers() (servers []haproxy.Server, complete bool) {
+func (cp *ControlPlane) AllServers() (servers []haproxy.BackendServer, complete bool) {
 	return cp.servers(func(*Controller) bool { return true })
 }
 
-func (cp *ControlPlane) servers(active func(*Controller) bool) ([]haproxy.Server, bool) {
-	var servers []haproxy.Server
+func (cp *ControlPlane) servers(active func(*Controller) bool) ([]haproxy.BackendServer, bool) {
+	var servers []haproxy.BackendServer
 	for _, m := range cp.Controllers {
-		servers = append(servers, haproxy.Server{Name: m.Name(), Address: m.Address, Active: active(m)})
+		servers = append(servers, haproxy.BackendServer{Name: m.Name(), Address: m.Address, Active: active(m)})
 	}
 	return append(servers, cp.Unlisted...), !cp.membersUnknown()
 }

@@ -516,7 +516,7 @@ func TestWriteConfigKeepsFirstBackup(t *testing.T) {
 	}
 }
 
-func list(servers []haproxy.Server, complete bool) string {
+func list(servers []haproxy.BackendServer, complete bool) string {
 	var texts []string
 	for _, s := range servers {
 		text := s.Name

@@ -35,7 +35,7 @@ func (cp *ControlPlane) RunningMembers(ctx context.Context) ([]etcd.Member, erro
 }
 
 // LeaveOut drops the controllers from cp that are neither members nor wanted. If wanted is empty, all of them are wanted.
-func (cp *ControlPlane) LeaveOut(members []etcd.Member, wanted []*config.Host) {
+func (cp *ControlPlane) LeaveOut(members []etcd.Member, wanted []*config.HostEntry) {
 	if len(wanted) == 0 {
 		return
 	}

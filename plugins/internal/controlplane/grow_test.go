@@ -98,7 +98,7 @@ func TestLeaveOut(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			members := slices.DeleteFunc(e.List(), func(m etcd.Member) bool { return m.Name == c.gone })
 			cp := inspect(t, w, e, apiWith())
-			var wanted []*config.Host
+			var wanted []*config.HostEntry
 			for _, i := range c.wanted {
 				wanted = append(wanted, w.File.Cluster.Controllers()[i])
 			}
@@ -138,7 +138,7 @@ func TestNameTaken(t *testing.T) {
 }
 
 // apiServer starts a controller's fake API server. The seed reaches it at every address.
-func apiServer(t *testing.T, seed *machinetest.Host, ready, version string) {
+func apiServer(t *testing.T, seed *machinetest.Conn, ready, version string) {
 	t.Helper()
 	var authority []byte
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -226,7 +226,7 @@ func TestUnreachableMemberNeedsReadyAPIServer(t *testing.T) {
 
 func TestSameServerVersion(t *testing.T) {
 	connect := func(version string) *kube.Cluster {
-		seed := machinetest.NewHost(t, config.Connection{}, "x")
+		seed := machinetest.NewConn(t, config.Connection{}, "x")
 		apiServer(t, seed, "ok", version)
 		k, err := kube.Connect([]byte(seed.Files["/var/lib/k0s/pki/admin.conf"]), func(_ context.Context, network, address string) (net.Conn, error) {
 			return seed.Dial(network, address)
@@ -251,7 +251,7 @@ func TestSaveHosts(t *testing.T) {
 	api := apiWith()
 	cp := inspect(t, w, e, api)
 	cp.Controllers = cp.Controllers[:2]
-	before, err := config.Write(w.File.Portable([]*config.Host{
+	before, err := config.Write(w.File.Portable([]*config.HostEntry{
 		{Conn: config.Connection{SSH: &config.SSH{Address: "192.0.2.4", User: "ops", Port: 2222}}, Role: config.RoleController, PrivateAddress: "10.10.3.2"},
 		{Conn: config.Connection{SSH: &config.SSH{Address: "10.10.8.2"}}, Role: config.RoleController}, // no longer a member
 		{Conn: config.Connection{SSH: &config.SSH{Address: "10.10.0.2", User: "old"}}, Role: config.RoleController},

@@ -91,7 +91,7 @@ func (cp *ControlPlane) ExcludeOthers() []*Controller {
 func (cp *ControlPlane) Membership(ctx context.Context, s etcd.State, others []*Controller) health.Membership {
 	membership := health.Membership{New: len(cp.Unreachable) == 0 && !slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return m.BelongsToCluster() })}
 	for _, m := range cp.Controllers {
-		h := health.Host{Name: m.Name(), Address: m.Entry.Conn.Address()}
+		h := health.ControllerState{Name: m.Name(), Address: m.Entry.Conn.Address()}
 		if i := slices.IndexFunc(s.Members, m.Runs); i >= 0 {
 			h.Member = s.Members[i]
 		}
@@ -102,7 +102,7 @@ func (cp *ControlPlane) Membership(ctx context.Context, s etcd.State, others []*
 		membership.Hosts = append(membership.Hosts, h)
 	}
 	for _, m := range others {
-		membership.Hosts = append(membership.Hosts, health.Host{Name: m.Name(), Address: m.Entry.Conn.Address(), OtherCluster: true})
+		membership.Hosts = append(membership.Hosts, health.ControllerState{Name: m.Name(), Address: m.Entry.Conn.Address(), OtherCluster: true})
 	}
 	listed := slices.Concat(cp.Controllers, cp.Unreachable)
 	for _, member := range s.Members {

@@ -160,42 +160,42 @@ func TestInterruptedJoins(t *testing.T) {
 	const address, data = "10.10.1.2", "/var/lib/k0s/etcd/member/snap/db"
 	for name, c := range map[string]struct {
 		members   []etcd.Member
-		change    func(h *machinetest.Host)
+		change    func(h *machinetest.Conn)
 		newcomers string
 		removed   string
 		did       string
 	}{
 		"installed without data": {
-			nil, func(h *machinetest.Host) { h.State.Services[k0s.ControllerService] = "active" }, "cp2 cp3", "", "stop k0scontroller",
+			nil, func(h *machinetest.Conn) { h.State.Services[k0s.ControllerService] = "active" }, "cp2 cp3", "", "stop k0scontroller",
 		},
 		"installed, and gets its data before it stops": {
-			nil, func(h *machinetest.Host) {
+			nil, func(h *machinetest.Conn) {
 				h.State.Services[k0s.ControllerService] = "active"
 				h.OnStop = func() { h.Files[data] = "" }
 			}, "cp3", "", "stop k0scontroller",
 		},
 		"data of an unknown member": {
-			nil, func(h *machinetest.Host) { h.Files[data] = "" }, "cp2 cp3", "", "",
+			nil, func(h *machinetest.Conn) { h.Files[data] = "" }, "cp2 cp3", "", "",
 		},
 		"learner with data": {
-			[]etcd.Member{etcdtest.Learner(2, "cp2", address)}, func(h *machinetest.Host) { h.Files[data] = "" }, "cp3", "", "",
+			[]etcd.Member{etcdtest.Learner(2, "cp2", address)}, func(h *machinetest.Conn) { h.Files[data] = "" }, "cp3", "", "",
 		},
 		"voter": {
-			[]etcd.Member{etcdtest.Member(2, "cp2", address)}, func(*machinetest.Host) {}, "cp3", "", "",
+			[]etcd.Member{etcdtest.Member(2, "cp2", address)}, func(*machinetest.Conn) {}, "cp3", "", "",
 		},
 		"learner without data": {
-			[]etcd.Member{etcdtest.Learner(2, "", address)}, func(h *machinetest.Host) { h.State.Services[k0s.ControllerService] = "active" },
+			[]etcd.Member{etcdtest.Learner(2, "", address)}, func(h *machinetest.Conn) { h.State.Services[k0s.ControllerService] = "active" },
 			"cp2 cp3", "1 removes idle 2", "stop k0scontroller",
 		},
 		"unstarted voter without data, added by k0s before v1.36.1": {
-			[]etcd.Member{etcdtest.Member(2, "", address)}, func(h *machinetest.Host) { h.State.Services[k0s.ControllerService] = "active" },
+			[]etcd.Member{etcdtest.Member(2, "", address)}, func(h *machinetest.Conn) { h.State.Services[k0s.ControllerService] = "active" },
 			"cp2 cp3", "1 removes idle 2", "stop k0scontroller",
 		},
 		"unstarted voter with data": {
-			[]etcd.Member{etcdtest.Member(2, "", address)}, func(h *machinetest.Host) { h.Files[data] = "" }, "cp3", "", "",
+			[]etcd.Member{etcdtest.Member(2, "", address)}, func(h *machinetest.Conn) { h.Files[data] = "" }, "cp3", "", "",
 		},
 		"learner that gets its data before it stops": {
-			[]etcd.Member{etcdtest.Learner(2, "", address)}, func(h *machinetest.Host) {
+			[]etcd.Member{etcdtest.Learner(2, "", address)}, func(h *machinetest.Conn) {
 				h.State.Services[k0s.ControllerService] = "active"
 				h.OnStop = func() { h.Files[data] = "" }
 			}, "cp3", "", "stop k0scontroller",

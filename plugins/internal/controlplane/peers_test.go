@@ -102,7 +102,7 @@ func TestFormerPeersAreNoReasonToLoseTheQuorum(t *testing.T) {
 // A member that isn't updated would take the virtual address from the new controller, or lose it.
 func TestJoinNeedsAllPeers(t *testing.T) {
 	_, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2, 10.10.9.2"})
-	cp.Unlisted = []haproxy.Server{{Name: "cp9", Address: netip.MustParseAddr("10.10.9.2"), Active: true}}
+	cp.Unlisted = []haproxy.BackendServer{{Name: "cp9", Address: netip.MustParseAddr("10.10.9.2"), Active: true}}
 	machinetest.ExpectProblems(t, cp.checkPeers(), "cp9 (10.10.9.2): its /etc/k0s/k0s.yaml has to list the new controllers")
 }
 

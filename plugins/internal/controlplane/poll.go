@@ -83,14 +83,14 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		if answered || tried || err != nil {
 			continue
 		}
-		entry := &config.Host{Conn: cp.File.Cluster.ConnectionsTo(address.String())[0], Role: config.RoleController}
+		entry := &config.HostEntry{Conn: cp.File.Cluster.ConnectionsTo(address.String())[0], Role: config.RoleController}
 		if all := cp.File.Cluster.Controllers(); len(all) > 0 {
 			entry.DataDir = all[0].DataDir
 		}
 		hosts = append(hosts, &Controller{Machine: &machine.Machine{Entry: entry}})
 	}
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		connect := func(ctx context.Context, _ config.Connection) (machine.Remote, error) {
+		connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 			return cp.ConnectUnlisted(ctx, m.Entry)
 		}
 		if m.inspect(ctx, connect, (*Controller).inspectK0s); m.Problem != nil {
@@ -112,20 +112,20 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 }
 
 // ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.
-func (cp *ControlPlane) ConnectUnlisted(ctx context.Context, entry *config.Host) (machine.Remote, error) {
+func (cp *ControlPlane) ConnectUnlisted(ctx context.Context, entry *config.HostEntry) (machine.Conn, error) {
 	ways := cp.File.Cluster.ConnectionsTo(entry.Conn.Address())
 	for i, way := range ways {
 		if cp.Override != nil {
 			ways[i] = cp.Override(way)
 		}
 	}
-	remotes, errs := make([]machine.Remote, len(ways)), make([]error, len(ways))
+	remotes, errs := make([]machine.Conn, len(ways)), make([]error, len(ways))
 	var connecting sync.WaitGroup
 	for i, way := range ways {
 		connecting.Go(func() { remotes[i], errs[i] = cp.connect.Host(ctx, way) })
 	}
 	connecting.Wait()
-	var found machine.Remote
+	var found machine.Conn
 	for i, remote := range remotes {
 		switch {
 		case errs[i] != nil:

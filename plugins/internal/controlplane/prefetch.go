@@ -25,12 +25,12 @@ import (
 //
 // Each command on the host may only take as long as timeout. A host whose disk has failed can accept connections, but never finish a command.
 func Prefetch(connect machine.ConnectFunc, cluster *config.File, timeout time.Duration) machine.ConnectFunc {
-	return func(ctx context.Context, conn config.Connection) (machine.Remote, error) {
+	return func(ctx context.Context, conn config.Connection) (machine.Conn, error) {
 		remote, err := connect(ctx, conn)
 		if err != nil {
 			return nil, err
 		}
-		p := &prefetched{Remote: remote, timeout: timeout, paths: neededFiles(cluster, conn), done: make(chan struct{})}
+		p := &prefetched{Conn: remote, timeout: timeout, paths: neededFiles(cluster, conn), done: make(chan struct{})}
 		go func() {
 			defer close(p.done)
 			p.files, p.err = readFiles(ctx, remote, p.paths)
@@ -50,7 +50,7 @@ func neededFiles(cluster *config.File, conn config.Connection) []string {
 			}
 		}
 	}
-	if slices.ContainsFunc(cluster.Cluster.Workers(), func(h *config.Host) bool { return h.Conn.String() == conn.String() }) {
+	if slices.ContainsFunc(cluster.Cluster.Workers(), func(h *config.HostEntry) bool { return h.Conn.String() == conn.String() }) {
 		return nil
 	}
 	return []string{cluster.LoadBalancer.ConfigPath, haproxy.DefaultClientFile}
@@ -58,7 +58,7 @@ func neededFiles(cluster *config.File, conn config.Connection) []string {
 
 // prefetched is a host whose files are being read.
 type prefetched struct {
-	machine.Remote
+	machine.Conn
 	timeout time.Duration
 	paths   []string
 	done    chan struct{} // closed when the fields below are set
@@ -74,14 +74,14 @@ func (p *prefetched) limit(ctx context.Context) (context.Context, context.Cancel
 func (p *prefetched) Facts(ctx context.Context) (*host.Facts, error) {
 	ctx, cancel := p.limit(ctx)
 	defer cancel()
-	return p.Remote.Facts(ctx)
+	return p.Conn.Facts(ctx)
 }
 
 // Output runs a command.
 func (p *prefetched) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
 	ctx, cancel := p.limit(ctx)
 	defer cancel()
-	return p.Remote.Output(ctx, command, stdin)
+	return p.Conn.Output(ctx, command, stdin)
 }
 
 // ReadFile waits for the file if it's among the prefetched ones.
@@ -102,11 +102,11 @@ func (p *prefetched) ReadFile(ctx context.Context, name string) ([]byte, error) 
 		}
 		return nil, fmt.Errorf("reading %s on %s: %w", name, p.Name(), fs.ErrNotExist)
 	}
-	return p.Remote.ReadFile(ctx, name)
+	return p.Conn.ReadFile(ctx, name)
 }
 
 // readFiles returns the content of those files that exist.
-func readFiles(ctx context.Context, remote machine.Remote, paths []string) (map[string][]byte, error) {
+func readFiles(ctx context.Context, remote machine.Conn, paths []string) (map[string][]byte, error) {
 	if len(paths) == 0 {
 		return nil, nil
 	}

@@ -30,7 +30,7 @@ func TestPrefetchedFiles(t *testing.T) {
 		return string(out), err
 	}
 	h.Files["/other"] = "other"
-	p := &prefetched{Remote: h, paths: []string{long, empty, missing}, done: make(chan struct{}), timeout: time.Minute}
+	p := &prefetched{Conn: h, paths: []string{long, empty, missing}, done: make(chan struct{}), timeout: time.Minute}
 	p.files, p.err = readFiles(t.Context(), h, p.paths)
 	close(p.done)
 	for path, want := range map[string]string{long: string(content), empty: "", "/other": "other"} {

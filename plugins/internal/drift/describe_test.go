@@ -10,7 +10,7 @@ import (
 
 func TestDescribeGroupsHosts(t *testing.T) {
 	on := func(name string, changes ...Change) *Update {
-		return &Update{Machine: &machine.Machine{Entry: &config.Host{}, Facts: &host.Facts{Hostname: name}}, Changes: changes}
+		return &Update{Machine: &machine.Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Hostname: name}}, Changes: changes}
 	}
 	ttl, size := Change{"k0s.yaml", "+ spec.api.extraArgs.event-ttl: 2h"}, Change{"k0s.yaml", "- spec.api.extraArgs.v: 2"}
 	version := Change{"k0s", "v1.36.3+k0s.2 → v1.36.4+k0s.0"}

@@ -41,7 +41,7 @@ func (lb *LoadBalancer) VirtualAddress() netip.Addr {
 
 // assignment is a host's keepalived configuration for the virtual address.
 type assignment struct {
-	host   *Host
+	host   *HAProxyMachine
 	before []byte // the current file; nil if there's none
 	after  keepalived.Instance
 }
@@ -60,7 +60,7 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 	if !address.IsValid() {
 		return nil, "there's no virtual address", nil
 	}
-	var hosts []keepalived.Host
+	var hosts []keepalived.Router
 	for _, h := range lb.Hosts {
 		included, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
 		if err := unlessAbsent(err); err != nil {
@@ -74,7 +74,7 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 			return nil, fmt.Sprintf("%s already assigns %s by other means", h.Conn.Name(), address), nil
 		}
 		own, _ := netip.ParseAddr(h.Entry.Address()) // it may be a hostname
-		hosts = append(hosts, keepalived.Host{
+		hosts = append(hosts, keepalived.Router{
 			Name: h.Conn.Name(), Address: own, Interfaces: h.Facts.Interfaces, Included: included, Others: []byte(others),
 		})
 	}
@@ -94,7 +94,7 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 	if err != nil || reason != "" {
 		return err != nil, machine.Problems(err)
 	}
-	problems = machine.Problems(lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	problems = machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if h.Facts.InitSystem != "systemd" {
 			return errors.New("assigning a virtual address needs systemd: assign it by other means")
 		}
@@ -114,7 +114,7 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 
 // CheckUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask for its hardware
 // address.
-func CheckUnused(ctx context.Context, from machine.Remote, address netip.Addr, port int) error {
+func CheckUnused(ctx context.Context, from machine.Conn, address netip.Addr, port int) error {
 	if _, err := from.Output(ctx, "ip neigh flush to "+address.String(), nil); err != nil { // forget an old answer
 		return err
 	}
@@ -190,7 +190,7 @@ func (lb *LoadBalancer) assignAddress(ctx context.Context) error {
 // the address to itself. In the test, new hosts only assign a loopback address. The others already have to send them packets. If the test
 // fails, testVRRP restores all hosts.
 func (lb *LoadBalancer) testVRRP(ctx context.Context, plan []assignment) error {
-	err := lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	err := lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		a := plan[slices.IndexFunc(plan, func(a assignment) bool { return a.host == h })]
 		lb.Report.Host(h.Conn.Name()).Update("testing VRRP")
 		if a.isNew() {
@@ -214,7 +214,7 @@ func (lb *LoadBalancer) testVRRP(ctx context.Context, plan []assignment) error {
 	}))
 }
 
-func (h *Host) configureKeepalived(ctx context.Context, text []byte) error {
+func (h *HAProxyMachine) configureKeepalived(ctx context.Context, text []byte) error {
 	if _, err := h.Conn.Output(ctx, "mkdir -p -m 0755 /etc/kubectl-ha", nil); err != nil {
 		return err
 	}
@@ -263,7 +263,7 @@ func (lb *LoadBalancer) Holders(ctx context.Context) []string {
 
 func (lb *LoadBalancer) holders(ctx context.Context, address string) []string {
 	has := make([]bool, len(lb.Hosts))
-	_ = lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		found, err := h.Conn.Output(ctx, "ip -o addr show to "+address, nil)
 		has[slices.Index(lb.Hosts, h)] = err == nil && found != ""
 		return nil

@@ -17,7 +17,7 @@ const renewBefore = 30 * 24 * time.Hour
 
 // findCertificate checks whether HAProxy has a valid client certificate from the cluster with this CA for its health checks, and
 // whether it expires soon.
-func (h *Host) findCertificate(ctx context.Context, ca string) error {
+func (h *HAProxyMachine) findCertificate(ctx context.Context, ca string) error {
 	client, err := h.Conn.ReadFile(ctx, haproxy.DefaultClientFile)
 	if err != nil {
 		return unlessAbsent(err)
@@ -47,7 +47,7 @@ func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Serv
 			if lb.Config.Check != config.CheckReadyz {
 				return "the cluster file sets check: " + string(lb.Config.Check), nil
 			}
-			if slices.ContainsFunc(lb.working(), (*Host).needsCertificate) {
+			if slices.ContainsFunc(lb.working(), (*HAProxyMachine).needsCertificate) {
 				return "", nil
 			}
 			return lb.upToDate(ctx, servers) // an interrupted run may have issued the certificate
@@ -72,19 +72,19 @@ func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Serv
 	})
 }
 
-func (h *Host) needsCertificate() bool { return !h.certified || h.renew }
+func (h *HAProxyMachine) needsCertificate() bool { return !h.certified || h.renew }
 
 // certify issues a client certificate for every HAProxy that needs one. The certificate only grants what every authenticated user can
 // do, such as reading /readyz.
 func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
-	if !slices.ContainsFunc(lb.working(), (*Host).needsCertificate) {
+	if !slices.ContainsFunc(lb.working(), (*HAProxyMachine).needsCertificate) {
 		return nil
 	}
 	ca, client, err := issue(ctx)
 	if err != nil {
 		return err
 	}
-	return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if !h.needsCertificate() {
 			return nil
 		}
@@ -99,7 +99,7 @@ func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
 	})
 }
 
-func (h *Host) writeCertificate(ctx context.Context, ca, client []byte) error {
+func (h *HAProxyMachine) writeCertificate(ctx context.Context, ca, client []byte) error {
 	if _, err := h.Conn.Output(ctx, "mkdir -p -m 0755 /etc/kubectl-ha", nil); err != nil {
 		return err
 	}

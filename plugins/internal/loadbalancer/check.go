@@ -15,7 +15,7 @@ import (
 // the fingerprint of the cluster's CA, or empty if there's no cluster yet. controllers are all addresses of the controllers. servers is
 // nil if they aren't known, because hosts are unreachable. Check also finds certificates and existing sections, which later steps need.
 func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []netip.Addr, servers Servers) []error {
-	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		var errs []error
 		for _, name := range h.missing() {
 			errs = append(errs, h.At(h.checkPackage(ctx, name)))
@@ -43,7 +43,7 @@ func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []neti
 }
 
 // checkPackage returns an error if a package can't be installed on the host.
-func (h *Host) checkPackage(ctx context.Context, name string) error {
+func (h *HAProxyMachine) checkPackage(ctx context.Context, name string) error {
 	available, err := h.Conn.PackageAvailable(ctx, name)
 	if err == nil && !available {
 		err = fmt.Errorf("package %q isn't available: add a repository that has it, or install it manually", name)
@@ -78,7 +78,7 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, ca string, servers Ser
 	for _, problem := range lb.Problems() {
 		problems = append(problems, fmt.Errorf("%w: bring the load balancer back, or remove it from the cluster file", problem))
 	}
-	return append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	return append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if err := h.findCertificate(ctx, ca); err != nil {
 			return err
 		}

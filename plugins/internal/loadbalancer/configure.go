@@ -14,11 +14,11 @@ import (
 // Servers returns the backend servers that HAProxy should have. Steps call it each time they need it, because earlier steps change the
 // result. If complete is false, the control plane is down and may have members that aren't in the list. HAProxy then keeps all enabled
 // servers.
-type Servers func() (servers []haproxy.Server, complete bool)
+type Servers func() (servers []haproxy.BackendServer, complete bool)
 
 // With returns the servers, followed by more.
-func With(servers Servers, more ...haproxy.Server) Servers {
-	return func() ([]haproxy.Server, bool) {
+func With(servers Servers, more ...haproxy.BackendServer) Servers {
+	return func() ([]haproxy.BackendServer, bool) {
 		list, complete := servers()
 		return append(list, more...), complete
 	}
@@ -51,7 +51,7 @@ func Configure(id, title string, lb *LoadBalancer, servers, before Servers) step
 
 // plan compares the current configuration of one HAProxy with the desired one. If certified is set, the desired one uses the client
 // certificate.
-func (lb *LoadBalancer) plan(ctx context.Context, h *Host, servers Servers, certified bool) (*haproxy.Balancer, *haproxy.Plan, error) {
+func (lb *LoadBalancer) plan(ctx context.Context, h *HAProxyMachine, servers Servers, certified bool) (*haproxy.Balancer, *haproxy.Plan, error) {
 	client := lb.client(h, certified)
 	current, err := client.Current(ctx)
 	if err != nil {
@@ -62,7 +62,7 @@ func (lb *LoadBalancer) plan(ctx context.Context, h *Host, servers Servers, cert
 }
 
 // planFrom does the same as plan, for a configuration that was already read.
-func (h *Host) planFrom(current *haproxy.Current, servers Servers) (*haproxy.Plan, error) {
+func (h *HAProxyMachine) planFrom(current *haproxy.Current, servers Servers) (*haproxy.Plan, error) {
 	list, complete := servers()
 	want := haproxy.Desired{Servers: list}
 	if !complete {
@@ -75,12 +75,12 @@ func (h *Host) planFrom(current *haproxy.Current, servers Servers) (*haproxy.Pla
 }
 
 // enabledOthers returns the enabled servers of an HAProxy that aren't in the list.
-func enabledOthers(current *haproxy.Current, list []haproxy.Server) []haproxy.Server {
-	var others []haproxy.Server
+func enabledOthers(current *haproxy.Current, list []haproxy.BackendServer) []haproxy.BackendServer {
+	var others []haproxy.BackendServer
 	for _, slot := range current.Slots {
-		listed := slices.ContainsFunc(list, func(s haproxy.Server) bool { return s.Address == slot.Address || s.Name == slot.Name })
+		listed := slices.ContainsFunc(list, func(s haproxy.BackendServer) bool { return s.Address == slot.Address || s.Name == slot.Name })
 		if slot.Used() && slot.Enabled && !listed {
-			others = append(others, haproxy.Server{Name: slot.Name, Address: slot.Address, Active: true})
+			others = append(others, haproxy.BackendServer{Name: slot.Name, Address: slot.Address, Active: true})
 		}
 	}
 	return others
@@ -88,7 +88,7 @@ func enabledOthers(current *haproxy.Current, list []haproxy.Server) []haproxy.Se
 
 // upToDate returns a reason to skip the configuration, or an empty string if any HAProxy has to change.
 func (lb *LoadBalancer) upToDate(ctx context.Context, servers Servers) (string, error) {
-	changes, err := lb.any(ctx, func(ctx context.Context, h *Host) (bool, error) {
+	changes, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
 		_, plan, err := lb.plan(ctx, h, servers, h.certified)
 		return err == nil && !plan.Empty(), err
 	})
@@ -151,7 +151,7 @@ func (lb *LoadBalancer) detailAfter(ctx context.Context, servers, before Servers
 
 // configure sets the backend servers of every HAProxy. An error on one host doesn't affect the others.
 func (lb *LoadBalancer) configure(ctx context.Context, servers Servers) error {
-	return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		client, plan, err := lb.plan(ctx, h, servers, h.certified)
 		if err != nil || plan.Empty() {
 			return err

@@ -18,17 +18,17 @@ import (
 // Target is a controller to drain. HAProxy may have a server for each of its addresses.
 type Target struct {
 	Name    string
-	Servers []haproxy.Server
+	Servers []haproxy.BackendServer
 }
 
 // inState returns the target's servers that are in one of the states. It returns an error if HAProxy doesn't respond.
-func (lb *LoadBalancer) inState(ctx context.Context, h *Host, t Target, states ...haproxy.AdminState) (*haproxy.Balancer,
-	[]haproxy.Server, error) {
+func (lb *LoadBalancer) inState(ctx context.Context, h *HAProxyMachine, t Target, states ...haproxy.AdminState) (*haproxy.Balancer,
+	[]haproxy.BackendServer, error) {
 	client, current, err := lb.current(ctx, h)
 	if err != nil {
 		return nil, nil, err
 	}
-	var found []haproxy.Server
+	var found []haproxy.BackendServer
 	for _, server := range t.Servers {
 		matches := func(s haproxy.ServerState) bool { return slices.Contains(states, s.Admin) }
 		if slices.ContainsFunc(current.Servers(server), matches) {
@@ -41,7 +41,7 @@ func (lb *LoadBalancer) inState(ctx context.Context, h *Host, t Target, states .
 // skipUnless returns a Skip function. The reason applies if no HAProxy has a server for the target in one of the states.
 func (lb *LoadBalancer) skipUnless(t Target, reason string, states ...haproxy.AdminState) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
-		found, err := lb.any(ctx, func(ctx context.Context, h *Host) (bool, error) {
+		found, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
 			_, servers, err := lb.inState(ctx, h, t, states...)
 			return len(servers) > 0, err
 		})
@@ -66,14 +66,14 @@ func (lb *LoadBalancer) detailEach(what string) func(context.Context) ([]string,
 // drainHAProxy stops new connections to a controller in every HAProxy. If a backend has no other server, the error is a cli.RefusedError.
 func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 	var mu sync.Mutex
-	var drained []*Host // where this run drained the controller
+	var drained []*HAProxyMachine // where this run drained the controller
 	return lb.onHosts(step.Step{
 		ID:     "drain-load-balancer",
 		Title:  title,
 		Skip:   lb.skipUnless(t, "already drained", haproxy.Ready),
 		Detail: lb.detailEach("drain " + t.Name),
 		Run: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 				client, servers, err := lb.inState(ctx, h, t, haproxy.Ready)
 				if len(servers) > 0 {
 					mu.Lock()
@@ -88,7 +88,7 @@ func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 		},
 		// HAProxy only sends traffic to the servers once their health checks pass.
 		Undo: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 				if !slices.Contains(drained, h) {
 					return nil
 				}
@@ -98,7 +98,7 @@ func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 	})
 }
 
-func (lb *LoadBalancer) undrain(ctx context.Context, h *Host, t Target) error {
+func (lb *LoadBalancer) undrain(ctx context.Context, h *HAProxyMachine, t Target) error {
 	client, servers, err := lb.inState(ctx, h, t, haproxy.Drain)
 	for _, server := range servers {
 		err = errors.Join(err, client.SetServerState(ctx, server, haproxy.Ready))
@@ -107,7 +107,7 @@ func (lb *LoadBalancer) undrain(ctx context.Context, h *Host, t Target) error {
 }
 
 // drain drains the servers, and checks that none of the target's servers is still ready.
-func (lb *LoadBalancer) drain(ctx context.Context, h *Host, t Target, client *haproxy.Balancer, servers []haproxy.Server) error {
+func (lb *LoadBalancer) drain(ctx context.Context, h *HAProxyMachine, t Target, client *haproxy.Balancer, servers []haproxy.BackendServer) error {
 	for _, server := range servers {
 		if err := client.SetServerState(ctx, server, haproxy.Drain); err != nil {
 			var last *haproxy.LastServerError
@@ -147,7 +147,7 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 		Title:    title,
 		ReadOnly: true,
 		Skip: func(ctx context.Context) (string, error) {
-			busy, err := lb.any(ctx, func(ctx context.Context, h *Host) (bool, error) {
+			busy, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
 				quiet, err := lb.quiet(ctx, h, t)
 				return !quiet, err
 			})
@@ -162,7 +162,7 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 		Run: func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeoutCause(ctx, quietTimeout, fmt.Errorf("timed out after %s", quietTimeout))
 			defer cancel()
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 				return kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
 					quiet, err := lb.quiet(ctx, h, t)
 					if err == nil && !quiet {
@@ -175,7 +175,7 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 	})
 }
 
-func (lb *LoadBalancer) quiet(ctx context.Context, h *Host, t Target) (bool, error) {
+func (lb *LoadBalancer) quiet(ctx context.Context, h *HAProxyMachine, t Target) (bool, error) {
 	client := lb.client(h, h.certified)
 	for _, server := range t.Servers {
 		if quiet, err := client.Settled(ctx, server, quietTime); err != nil || !quiet {
@@ -196,7 +196,7 @@ func (lb *LoadBalancer) AwaitDrained(ctx context.Context, t Target, wait time.Du
 			return nil
 		}
 	}
-	return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		for _, server := range t.Servers {
 			if _, err := lb.client(h, h.certified).WaitDrained(ctx, server, wait); err != nil {
 				return err
@@ -215,12 +215,12 @@ func Disconnect(title string, lb *LoadBalancer, t Target, wait time.Duration) st
 		Skip:   lb.skipUnless(t, "none left", haproxy.Ready, haproxy.Drain),
 		Detail: lb.detailEach("close the remaining connections to " + t.Name),
 		Run: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error { return lb.disconnect(ctx, h, t, wait) })
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.disconnect(ctx, h, t, wait) })
 		},
 	})
 }
 
-func (lb *LoadBalancer) disconnect(ctx context.Context, h *Host, t Target, wait time.Duration) error {
+func (lb *LoadBalancer) disconnect(ctx context.Context, h *HAProxyMachine, t Target, wait time.Duration) error {
 	client, servers, err := lb.inState(ctx, h, t, haproxy.Ready, haproxy.Drain)
 	if err != nil {
 		return err

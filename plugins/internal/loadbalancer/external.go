@@ -22,7 +22,7 @@ import (
 func addExternally(id, title string, cp *controlplane.ControlPlane, servers Servers) step.Step {
 	lb := cp.File.LoadBalancer
 	// missing returns the servers that the load balancer doesn't forward to. Only the active ones are running.
-	missing := func(ctx context.Context) (all, active []haproxy.Server) {
+	missing := func(ctx context.Context) (all, active []haproxy.BackendServer) {
 		list, _ := servers()
 		f := Probe(ctx, cp, list)
 		for i, s := range list {
@@ -64,7 +64,7 @@ func addExternally(id, title string, cp *controlplane.ControlPlane, servers Serv
 }
 
 // awaitForwarding waits until connections on every port have reached all of the servers.
-func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers []haproxy.Server) error {
+func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers []haproxy.BackendServer) error {
 	presented := map[int][]string{} // of all probes, because a single one may miss a server
 	return cp.AwaitEvery(ctx, probeInterval, "the load balancer forwards to "+describe(servers), func(ctx context.Context) error {
 		f := Probe(ctx, cp, servers)
@@ -181,11 +181,11 @@ func removeExternally(title string, cp *controlplane.ControlPlane, t Target) ste
 }
 
 // detail describes for a dry run what the user's program does, or what the user has to do.
-func detail(lb *config.LoadBalancer, action string, servers []haproxy.Server) []string {
+func detail(lb *config.LoadBalancer, action string, servers []haproxy.BackendServer) []string {
 	var lines []string
 	for _, s := range servers {
 		if lb.Command == "" {
-			lines = append(lines, fmt.Sprintf("%s %s in the load balancer %s yourself", action, describe([]haproxy.Server{s}), lb.Address))
+			lines = append(lines, fmt.Sprintf("%s %s in the load balancer %s yourself", action, describe([]haproxy.BackendServer{s}), lb.Address))
 		} else {
 			lines = append(lines, "run "+strings.Join(arguments(lb, action, s), " "))
 		}
@@ -194,7 +194,7 @@ func detail(lb *config.LoadBalancer, action string, servers []haproxy.Server) []
 }
 
 // describe returns the servers for messages: "cp1 (10.10.0.2), cp2 (10.10.1.2)".
-func describe(servers []haproxy.Server) string {
+func describe(servers []haproxy.BackendServer) string {
 	texts := make([]string, len(servers))
 	for i, s := range servers {
 		texts[i] = fmt.Sprintf("%s (%s)", s.Name, s.Address)

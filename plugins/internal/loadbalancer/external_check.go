@@ -54,7 +54,7 @@ func CheckPorts(ctx context.Context, cp *controlplane.ControlPlane, hosts []*mac
 }
 
 // opens reports whether the load balancer accepts a connection from a host. If served is set, a controller has to respond, too.
-func opens(ctx context.Context, from machine.Remote, lb *config.LoadBalancer, port int, served bool) bool {
+func opens(ctx context.Context, from machine.Conn, lb *config.LoadBalancer, port int, served bool) bool {
 	to := net.JoinHostPort(lb.Address, strconv.Itoa(port))
 	ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
 	defer cancel()

@@ -18,12 +18,12 @@ import (
 )
 
 // arguments returns the command line that changes a server in the load balancer.
-func arguments(lb *config.LoadBalancer, action string, s haproxy.Server) []string {
+func arguments(lb *config.LoadBalancer, action string, s haproxy.BackendServer) []string {
 	return []string{lb.Command, action, s.Name, s.Address.String()}
 }
 
 // runCommand runs the user's program for one server after another. Without a program, it does nothing.
-func runCommand(ctx context.Context, settings *machine.Settings, lb *config.LoadBalancer, action string, servers []haproxy.Server) error {
+func runCommand(ctx context.Context, settings *machine.Settings, lb *config.LoadBalancer, action string, servers []haproxy.BackendServer) error {
 	if lb.Command == "" {
 		return nil
 	}

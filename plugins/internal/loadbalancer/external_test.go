@@ -133,7 +133,7 @@ func (w *world) dial(_, address string) (net.Conn, error) {
 
 func (w *world) target(i int) Target {
 	m := w.cp.Controllers[i]
-	return Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
+	return Target{Name: m.Name(), Servers: []haproxy.BackendServer{{Name: m.Name(), Address: m.Address}}}
 }
 
 func TestAdd(t *testing.T) {
@@ -249,7 +249,7 @@ func TestDrainKeepsTheLastServer(t *testing.T) {
 	for _, m := range w.cp.Controllers {
 		m.Voter = true
 	}
-	leaving := Target{Name: "cp3", Servers: []haproxy.Server{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
+	leaving := Target{Name: "cp3", Servers: []haproxy.BackendServer{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
 	drain := Drain("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, leaving)
 	if err := drain.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "doesn't forward ports 6443, 8132 and 9443 to any of the other") {
 		t.Errorf("got %v", err)

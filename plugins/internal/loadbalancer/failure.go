@@ -17,7 +17,7 @@ import (
 // TolerateFailed lets the run continue without unreachable hosts that no longer serve clients. If a host is only unreachable over SSH, the
 // run can't continue, because its HAProxy would keep sending requests to removed controllers.
 func (lb *LoadBalancer) TolerateFailed(ctx context.Context) {
-	_ = host.Each(ctx, withoutFailed(lb.Unreachable), lb.Parallel, func(ctx context.Context, h *Host) error {
+	_ = host.Each(ctx, withoutFailed(lb.Unreachable), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		lb.tolerate(ctx, h, h.Problem)
 		return nil
 	})
@@ -25,7 +25,7 @@ func (lb *LoadBalancer) TolerateFailed(ctx context.Context) {
 
 // tolerate marks a host as failed, and reports whether the run can continue without it. Another host has to confirm that it no longer serves
 // clients. If the control plane's address belongs to the failed host, clients can't use the API anyway.
-func (lb *LoadBalancer) tolerate(ctx context.Context, h *Host, problem error) bool {
+func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem error) bool {
 	if config.SameAddress(h.Entry.Address(), lb.Config.Address) {
 		return false
 	}
@@ -50,16 +50,16 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *Host, problem error) bo
 }
 
 // working returns the hosts that haven't failed.
-func (lb *LoadBalancer) working() []*Host { return withoutFailed(lb.Hosts) }
+func (lb *LoadBalancer) working() []*HAProxyMachine { return withoutFailed(lb.Hosts) }
 
-func withoutFailed(hosts []*Host) []*Host {
-	return slices.DeleteFunc(slices.Clone(hosts), func(h *Host) bool { return h.failed.Load() })
+func withoutFailed(hosts []*HAProxyMachine) []*HAProxyMachine {
+	return slices.DeleteFunc(slices.Clone(hosts), func(h *HAProxyMachine) bool { return h.failed.Load() })
 }
 
 // Each calls a function for all hosts in parallel. Each error names its host, and doesn't stop the others. If a host fails during the run,
 // the run continues without it.
-func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *Host) error) error {
-	return machine.Each(ctx, lb.working(), lb.Parallel, func(ctx context.Context, h *Host) error {
+func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *HAProxyMachine) error) error {
+	return machine.Each(ctx, lb.working(), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		err := f(ctx, h)
 		if errors.Is(err, host.ErrDisconnected) && lb.tolerate(ctx, h, err) {
 			return nil
@@ -69,9 +69,9 @@ func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *Host)
 }
 
 // any reports whether a function returns true for one of the hosts.
-func (lb *LoadBalancer) any(ctx context.Context, f func(context.Context, *Host) (bool, error)) (bool, error) {
+func (lb *LoadBalancer) any(ctx context.Context, f func(context.Context, *HAProxyMachine) (bool, error)) (bool, error) {
 	var found atomic.Bool
-	err := lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	err := lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		yes, err := f(ctx, h)
 		if yes {
 			found.Store(true)
@@ -83,10 +83,10 @@ func (lb *LoadBalancer) any(ctx context.Context, f func(context.Context, *Host) 
 
 // Ping finds out whether hosts have failed since the last step.
 func (lb *LoadBalancer) Ping(ctx context.Context) error {
-	return lb.Each(ctx, func(ctx context.Context, h *Host) error { return h.ping(ctx) })
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return h.ping(ctx) })
 }
 
-func (h *Host) ping(ctx context.Context) error {
+func (h *HAProxyMachine) ping(ctx context.Context) error {
 	_, err := h.Conn.Output(ctx, "true", nil)
 	return err
 }

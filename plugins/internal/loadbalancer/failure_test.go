@@ -35,7 +35,7 @@ func TestFailedLoadBalancer(t *testing.T) {
 			var worked []string
 			each := func() error {
 				worked = nil
-				return lb.Each(t.Context(), func(_ context.Context, h *Host) error {
+				return lb.Each(t.Context(), func(_ context.Context, h *HAProxyMachine) error {
 					if h.Entry.Address() == "10.10.4.10" {
 						return host.ErrDisconnected
 					}

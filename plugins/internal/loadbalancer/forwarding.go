@@ -27,11 +27,11 @@ const probeParallel = 40
 
 // Probe finds out which of the controllers receive connections from the load balancer. It opens test connections to the load balancer from
 // every reachable host, because some load balancers never forward a connection back to its source.
-func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.Server) health.Forwarding {
+func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.BackendServer) health.Forwarding {
 	lb := cp.File.LoadBalancer
 	f := health.Forwarding{Address: lb.Address, Ports: lb.Ports.List(), Presented: map[int][]string{}}
 	type test struct {
-		from    machine.Remote
+		from    machine.Conn
 		address string
 		port    int
 		found   func(certificate string) // never called concurrently

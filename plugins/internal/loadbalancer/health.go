@@ -20,7 +20,7 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	for _, h := range withoutFailed(lb.Unreachable) {
 		list = append(list, health.LoadBalancer{Host: h.Entry.Conn.String(), Err: h.Problem})
 	}
-	_ = lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		state, err := lb.client(h, true).Current(ctx)
 		b := health.LoadBalancer{Host: h.Conn.Name(), Err: h.At(err), Expires: lb.certificateEnd(ctx, h)}
 		if err == nil {
@@ -56,7 +56,7 @@ func (lb *LoadBalancer) AddressHealth(ctx context.Context) (row health.Row, virt
 // Reach requests /readyz at the address that clients use, with the credentials of a client for the same API. If this machine can't
 // reach the address, for example because of a bastion, Reach tries again from an HAProxy host, and returns its name. If there's none, it uses
 // the given controller.
-func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller machine.Remote) (from string, err error) {
+func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller machine.Conn) (from string, err error) {
 	ready := func(dial kube.DialFunc) error {
 		k, err := api.At(lb.Config.APIServer(), dial)
 		if err != nil {
@@ -76,7 +76,7 @@ func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller
 }
 
 // certificateEnd returns when the client certificate of the health checks expires. It's zero if there's none.
-func (lb *LoadBalancer) certificateEnd(ctx context.Context, h *Host) time.Time {
+func (lb *LoadBalancer) certificateEnd(ctx context.Context, h *HAProxyMachine) time.Time {
 	if lb.Config.Check != config.CheckReadyz {
 		return time.Time{}
 	}

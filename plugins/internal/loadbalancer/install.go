@@ -17,13 +17,13 @@ const haproxyPackage = "haproxy"
 const socatPackage = "socat"
 
 // installed reports whether the host has an HAProxy service, which every distribution's package includes.
-func (h *Host) installed() bool {
+func (h *HAProxyMachine) installed() bool {
 	state := h.Facts.Services["haproxy"]
 	return state != "" && state != "absent"
 }
 
 // missing returns the packages that the host needs and doesn't have.
-func (h *Host) missing() []string {
+func (h *HAProxyMachine) missing() []string {
 	var packages []string
 	if !h.installed() {
 		packages = append(packages, haproxyPackage)
@@ -39,8 +39,8 @@ func (h *Host) missing() []string {
 
 // Install installs HAProxy on hosts that don't have it. It also installs socat and keepalived where they're needed.
 func Install(lb *LoadBalancer) step.Step {
-	incomplete := func() []*Host {
-		var hosts []*Host
+	incomplete := func() []*HAProxyMachine {
+		var hosts []*HAProxyMachine
 		for _, h := range lb.Hosts {
 			if len(h.missing()) > 0 {
 				hosts = append(hosts, h)
@@ -67,7 +67,7 @@ func Install(lb *LoadBalancer) step.Step {
 }
 
 // install installs the missing packages from the distribution.
-func (lb *LoadBalancer) install(ctx context.Context, h *Host) error {
+func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine) error {
 	packages := h.missing()
 	if len(packages) == 0 {
 		return nil
@@ -124,7 +124,7 @@ func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []p
 }
 
 // denied returns the permissions that a load balancer host doesn't grant yet.
-func (lb *LoadBalancer) denied(ctx context.Context, h *Host) []permission {
+func (lb *LoadBalancer) denied(ctx context.Context, h *HAProxyMachine) []permission {
 	var list []permission
 	for _, p := range permissions(h.Facts, lb.Config.Ports, lb.VirtualAddress().IsValid()) {
 		if _, err := h.Conn.Output(ctx, p.check, nil); err != nil {
@@ -140,7 +140,7 @@ func AllowHAProxy(title string, lb *LoadBalancer) step.Step {
 		ID:    "allow-haproxy",
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
-			denied, err := lb.any(ctx, func(ctx context.Context, h *Host) (bool, error) { return len(lb.denied(ctx, h)) > 0, nil })
+			denied, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) { return len(lb.denied(ctx, h)) > 0, nil })
 			if err != nil || denied {
 				return "", err
 			}
@@ -156,7 +156,7 @@ func AllowHAProxy(title string, lb *LoadBalancer) step.Step {
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error {
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 				for _, p := range lb.denied(ctx, h) {
 					if _, err := h.Conn.Output(ctx, p.allow, nil); err != nil {
 						return fmt.Errorf("allowing %s: %w", p.title, err)

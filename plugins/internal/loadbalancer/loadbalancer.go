@@ -21,14 +21,14 @@ import (
 type LoadBalancer struct {
 	*machine.Settings
 	Config      *config.LoadBalancer
-	Hosts       []*Host // that could be inspected
-	Unreachable []*Host
+	Hosts       []*HAProxyMachine // that could be inspected
+	Unreachable []*HAProxyMachine
 }
 
-// Host is a host that runs HAProxy.
-type Host struct {
-	Entry   *config.LBHost
-	Conn    machine.Remote
+// HAProxyMachine is a host that runs HAProxy.
+type HAProxyMachine struct {
+	Entry   *config.HAProxyEntry
+	Conn    machine.Conn
 	Facts   *host.Facts
 	Problem error // why it couldn't be inspected
 
@@ -42,13 +42,13 @@ type Host struct {
 }
 
 // At adds the host to an error that doesn't name it yet.
-func (h *Host) At(err error) error { return machine.At(h.Entry.Conn, err) }
+func (h *HAProxyMachine) At(err error) error { return machine.At(h.Entry.Conn, err) }
 
 // New returns the load balancer of a cluster file. The state of its hosts isn't known yet.
 func New(settings *machine.Settings, file *config.LoadBalancer) *LoadBalancer {
 	lb := &LoadBalancer{Settings: settings, Config: file}
 	for _, h := range file.Hosts {
-		lb.Hosts = append(lb.Hosts, &Host{Entry: h})
+		lb.Hosts = append(lb.Hosts, &HAProxyMachine{Entry: h})
 	}
 	return lb
 }
@@ -65,11 +65,11 @@ func (lb *LoadBalancer) onHosts(s step.Step) step.Step {
 
 // Inspect connects to all hosts and collects their state. It changes nothing.
 func (lb *LoadBalancer) Inspect(ctx context.Context, connect machine.ConnectFunc) {
-	_ = lb.Each(ctx, func(ctx context.Context, h *Host) error {
+	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		h.Problem = h.At(h.inspect(ctx, connect, lb.Config.ConfigPath))
 		return nil
 	})
-	lb.Hosts = slices.DeleteFunc(lb.Hosts, func(h *Host) bool {
+	lb.Hosts = slices.DeleteFunc(lb.Hosts, func(h *HAProxyMachine) bool {
 		if h.Problem != nil {
 			lb.Unreachable = append(lb.Unreachable, h)
 		}
@@ -86,7 +86,7 @@ func (lb *LoadBalancer) Close() {
 	}
 }
 
-func (h *Host) inspect(ctx context.Context, connect machine.ConnectFunc, configPath string) error {
+func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFunc, configPath string) error {
 	var err error
 	if h.Conn, err = connect(ctx, h.Entry.Conn); err != nil {
 		return err
@@ -95,7 +95,7 @@ func (h *Host) inspect(ctx context.Context, connect machine.ConnectFunc, configP
 		return err
 	}
 	if h.Entry.Address() == "" { // the file only has a name or a forwarded port
-		if address, err := machine.ClusterAddress(&config.Host{Conn: h.Entry.Conn}, h.Facts); err == nil {
+		if address, err := machine.ClusterAddress(&config.HostEntry{Conn: h.Entry.Conn}, h.Facts); err == nil {
 			h.Entry.PrivateAddress = address.String()
 		}
 	}
@@ -143,7 +143,7 @@ func spec(lb *config.LoadBalancer) haproxy.Spec {
 
 // client returns a client that configures HAProxy on a host. Checks of /readyz need a client certificate. Without one, HAProxy only
 // checks for a TLS handshake.
-func (lb *LoadBalancer) client(h *Host, certified bool) *haproxy.Balancer {
+func (lb *LoadBalancer) client(h *HAProxyMachine, certified bool) *haproxy.Balancer {
 	s := spec(lb.Config)
 	if s.Check == haproxy.CheckReadyz && !certified {
 		s.Check, s.CAFile, s.ClientFile = haproxy.CheckTLS, "", ""
@@ -154,7 +154,7 @@ func (lb *LoadBalancer) client(h *Host, certified bool) *haproxy.Balancer {
 }
 
 // current returns a client for HAProxy on a host, and its current state. It returns an error if HAProxy doesn't respond.
-func (lb *LoadBalancer) current(ctx context.Context, h *Host) (*haproxy.Balancer, *haproxy.Current, error) {
+func (lb *LoadBalancer) current(ctx context.Context, h *HAProxyMachine) (*haproxy.Balancer, *haproxy.Current, error) {
 	client := lb.client(h, h.certified)
 	current, err := client.Current(ctx)
 	if err == nil && current.Runtime == nil {

@@ -22,12 +22,12 @@ func balanced(t *testing.T, w *machinetest.World) *LoadBalancer {
 }
 
 // fixed returns these servers.
-func fixed(complete bool, servers ...haproxy.Server) Servers {
-	return func() ([]haproxy.Server, bool) { return slices.Clone(servers), complete }
+func fixed(complete bool, servers ...haproxy.BackendServer) Servers {
+	return func() ([]haproxy.BackendServer, bool) { return slices.Clone(servers), complete }
 }
 
-func server(name, address string) haproxy.Server {
-	return haproxy.Server{Name: name, Address: netip.MustParseAddr(address), Active: true}
+func server(name, address string) haproxy.BackendServer {
+	return haproxy.BackendServer{Name: name, Address: netip.MustParseAddr(address), Active: true}
 }
 
 func TestSpec(t *testing.T) {
@@ -143,7 +143,7 @@ func TestUnlistedServersStayWhileControlPlaneIsDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slots := haproxy.NewSlots([]haproxy.Server{server("cp1", "10.10.0.2"), server("cp9", "10.10.9.2"), disabled}, current.Spec.Spares)
+	slots := haproxy.NewSlots([]haproxy.BackendServer{server("cp1", "10.10.0.2"), server("cp9", "10.10.9.2"), disabled}, current.Spec.Spares)
 	w.Hosts["10.10.4.10"].Files["/etc/haproxy/haproxy.cfg"] = string(haproxy.Render(current.Spec, slots))
 	for complete, kept := range map[bool]bool{false: true, true: false} {
 		_, plan, err := lb.plan(t.Context(), lb.Hosts[0], fixed(complete, server("cp1", "10.10.0.2")), false)
@@ -167,23 +167,23 @@ func TestCheckConfigured(t *testing.T) {
 
 func TestInstallHAProxy(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(h *machinetest.Host)
+		change func(h *machinetest.Conn)
 		detail string
 		did    string
 	}{
 		"new host": {
-			func(*machinetest.Host) {}, "root@10.10.4.10:22: install the package haproxy (apt)", "install haproxy",
+			func(*machinetest.Conn) {}, "root@10.10.4.10:22: install the package haproxy (apt)", "install haproxy",
 		},
-		"HAProxy is installed": {func(h *machinetest.Host) { h.State.Services["haproxy"] = "active" }, "", ""},
+		"HAProxy is installed": {func(h *machinetest.Conn) { h.State.Services["haproxy"] = "active" }, "", ""},
 		"sudo needs socat for HAProxy's socket": {
-			func(h *machinetest.Host) { h.State.Sudo = true }, "root@10.10.4.10:22: install the packages haproxy, socat (apt)", "install haproxy socat",
+			func(h *machinetest.Conn) { h.State.Sudo = true }, "root@10.10.4.10:22: install the packages haproxy, socat (apt)", "install haproxy socat",
 		},
 		"only HAProxy is installed": {
-			func(h *machinetest.Host) { h.State.Services["haproxy"], h.State.Sudo = "inactive", true },
+			func(h *machinetest.Conn) { h.State.Services["haproxy"], h.State.Sudo = "inactive", true },
 			"root@10.10.4.10:22: install the package socat (apt)", "install socat",
 		},
 		"both are installed": {
-			func(h *machinetest.Host) {
+			func(h *machinetest.Conn) {
 				h.State.Services["haproxy"], h.State.Sudo, h.State.Socat = "active", true, true
 			}, "", "",
 		},

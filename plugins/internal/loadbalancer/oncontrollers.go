@@ -73,7 +73,7 @@ func awaitAddress(id string, cp *controlplane.ControlPlane, servers Servers) ste
 		Skip: func(ctx context.Context) (string, error) {
 			list, _ := servers()
 			switch {
-			case slices.ContainsFunc(list, func(s haproxy.Server) bool { return !s.Active }):
+			case slices.ContainsFunc(list, func(s haproxy.BackendServer) bool { return !s.Active }):
 				return "controllers join without it", nil
 			case responds(ctx, cp) == nil:
 				return "a controller has it", nil
@@ -204,7 +204,7 @@ func isOwn(m *controlplane.Controller, address netip.Addr) bool {
 // leaving returns the reachable controller that the target stands for, or nil.
 func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 	for _, m := range cp.Inspected() {
-		if slices.ContainsFunc(t.Servers, func(s haproxy.Server) bool { return s.Address == m.Address }) {
+		if slices.ContainsFunc(t.Servers, func(s haproxy.BackendServer) bool { return s.Address == m.Address }) {
 			return m
 		}
 	}

@@ -33,7 +33,7 @@ func located(t *testing.T, address string, change func(w *machinetest.World)) (*
 }
 
 // answers makes a host answer the commands that start with a text.
-func answers(h *machinetest.Host, command, answer string) {
+func answers(h *machinetest.Conn, command, answer string) {
 	before := h.Answer
 	h.Answer = func(c string) (string, error) {
 		if strings.HasPrefix(c, command) {
@@ -109,7 +109,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
 			cp.Exclude(w.File.Cluster.Hosts[0])
-			s := Drain("", New(cp.Settings, cp.File.LoadBalancer), cp, Target{Name: "cp1", Servers: []haproxy.Server{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
+			s := Drain("", New(cp.Settings, cp.File.LoadBalancer), cp, Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
 			if err != nil || (reason == "") != (c.want != "") {

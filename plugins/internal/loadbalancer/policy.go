@@ -13,7 +13,7 @@ import (
 
 // Policy returns the policy that limits how the syncer can change HAProxy. It comes from the cluster file, except for MaxServers, which
 // stays as it was before. If the file has no networks, the policy only allows the addresses of the servers.
-func (lb *LoadBalancer) Policy(before lbhelper.Policy, servers []haproxy.Server) lbhelper.Policy {
+func (lb *LoadBalancer) Policy(before lbhelper.Policy, servers []haproxy.BackendServer) lbhelper.Policy {
 	s := spec(lb.Config)
 	p := lbhelper.Policy{
 		Name: s.Name, Bind: s.Bind, Ports: lbhelper.Ports(s.Ports), Balance: s.Balance, Check: s.Check,
@@ -28,7 +28,7 @@ func (lb *LoadBalancer) Policy(before lbhelper.Policy, servers []haproxy.Server)
 }
 
 // Networks returns one network for each server, which contains only its address.
-func Networks(servers []haproxy.Server) []netip.Prefix {
+func Networks(servers []haproxy.BackendServer) []netip.Prefix {
 	var networks []netip.Prefix
 	for _, s := range servers {
 		networks = append(networks, netip.PrefixFrom(s.Address, s.Address.BitLen()))
@@ -51,7 +51,7 @@ func PolicyText(policy lbhelper.Policy) ([]byte, error) {
 }
 
 // ReadPolicy returns the host's policy and its text. Both are nil if the file doesn't exist.
-func (h *Host) ReadPolicy(ctx context.Context) (*lbhelper.Policy, []byte, error) {
+func (h *HAProxyMachine) ReadPolicy(ctx context.Context) (*lbhelper.Policy, []byte, error) {
 	text, err := h.Conn.ReadFile(ctx, lbhelper.DefaultPolicyPath)
 	if err != nil {
 		return nil, nil, unlessAbsent(err)
@@ -65,13 +65,13 @@ func (h *Host) ReadPolicy(ctx context.Context) (*lbhelper.Policy, []byte, error)
 }
 
 // WritePolicy replaces the host's policy.
-func (h *Host) WritePolicy(ctx context.Context, text []byte) error {
+func (h *HAProxyMachine) WritePolicy(ctx context.Context, text []byte) error {
 	return h.Conn.WriteFile(ctx, lbhelper.DefaultPolicyPath, text, 0o644)
 }
 
 // updatedPolicy returns the text of a new policy if the existing one differs from the HAProxy settings in the cluster file. With the old
 // policy, the syncer would undo the new settings. It returns nil if there's no policy, or if it doesn't have to change.
-func (lb *LoadBalancer) updatedPolicy(ctx context.Context, h *Host) ([]byte, error) {
+func (lb *LoadBalancer) updatedPolicy(ctx context.Context, h *HAProxyMachine) ([]byte, error) {
 	before, _, err := h.ReadPolicy(ctx)
 	if err != nil || before == nil || before.Spec() == spec(lb.Config) && before.VirtualAddress == lb.VirtualAddress() {
 		return nil, err

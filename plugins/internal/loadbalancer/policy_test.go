@@ -25,7 +25,7 @@ func TestPolicyMatchesConfiguration(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			lb := w.File.LoadBalancer
 			change(lb)
-			servers := []haproxy.Server{{Name: "cp1", Address: netip.MustParseAddr("10.10.0.2"), Active: true}}
+			servers := []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr("10.10.0.2"), Active: true}}
 			text, err := PolicyText(New(w.Settings, lb).Policy(lbhelper.Policy{MaxServers: 16}, servers))
 			if err != nil {
 				t.Fatal(err)

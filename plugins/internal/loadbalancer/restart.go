@@ -14,7 +14,7 @@ import (
 // interrupted run has drained it. If it's the only controller, or if kubectl-ha can't change the load balancer, it just calls f.
 func (lb *LoadBalancer) WithoutTraffic(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
 	f func(context.Context) error) error {
-	t := Target{Name: m.Name(), Servers: []haproxy.Server{{Name: m.Name(), Address: m.Address}}}
+	t := Target{Name: m.Name(), Servers: []haproxy.BackendServer{{Name: m.Name(), Address: m.Address}}}
 	var pause step.Step
 	switch members, _ := cp.MemberServers(); {
 	case len(members) == 1:
@@ -46,7 +46,7 @@ func (lb *LoadBalancer) pauseHAProxy(t Target) step.Step {
 			return AwaitQuiet("", lb, t).Run(ctx)
 		},
 		Undo: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *Host) error { return lb.undrain(ctx, h, t) })
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.undrain(ctx, h, t) })
 		},
 	}
 }
@@ -57,7 +57,7 @@ func pauseExternally(cp *controlplane.ControlPlane, t Target) step.Step {
 	return step.Step{
 		Run: func(ctx context.Context) error {
 			members, _ := cp.MemberServers()
-			others := slices.DeleteFunc(members, func(s haproxy.Server) bool { return s.Name == t.Name })
+			others := slices.DeleteFunc(members, func(s haproxy.BackendServer) bool { return s.Name == t.Name })
 			if err := awaitForwarding(ctx, cp, others); err != nil {
 				return err
 			}

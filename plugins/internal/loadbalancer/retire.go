@@ -11,12 +11,12 @@ import (
 // Retire keeps hosts that are no longer load balancers from taking over the virtual address. HAProxy keeps running there, because clients
 // may use the host's own address. The function former returns these hosts after inspecting them.
 func Retire(title string, former func(context.Context) (*LoadBalancer, error)) step.Step {
-	active := func(ctx context.Context) (*LoadBalancer, []*Host, error) {
+	active := func(ctx context.Context) (*LoadBalancer, []*HAProxyMachine, error) {
 		lb, err := former(ctx)
 		if err != nil {
 			return nil, nil, err
 		}
-		var hosts []*Host
+		var hosts []*HAProxyMachine
 		for _, h := range lb.Hosts {
 			text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
 			if err := unlessAbsent(err); err != nil {

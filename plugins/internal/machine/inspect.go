@@ -41,8 +41,8 @@ func (m *Machine) inspect(ctx context.Context, connect ConnectFunc) error {
 	if err := m.findBinary(ctx); err != nil {
 		return err
 	}
-	m.K0s = &k0s.Node{
-		Machine: conn, Binary: m.Facts.K0sPath, DataDir: m.Entry.DataDirOrDefault(), KubeletRootDir: m.Entry.KubeletRootDir,
+	m.K0s = &k0s.Instance{
+		Conn: conn, Binary: m.Facts.K0sPath, DataDir: m.Entry.DataDirOrDefault(), KubeletRootDir: m.Entry.KubeletRootDir,
 	}
 	return m.findPendingHooks(ctx)
 }
@@ -66,7 +66,7 @@ func (m *Machine) findBinary(ctx context.Context) error {
 }
 
 // InspectWorkers connects to the workers and collects their state. It returns those for which that worked, and the others.
-func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.Host, parallel int) (inspected, unreachable []*Machine) {
+func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.HostEntry, parallel int) (inspected, unreachable []*Machine) {
 	all := make([]*Machine, len(entries))
 	for i, entry := range entries {
 		all[i] = &Machine{Entry: entry}
@@ -116,7 +116,7 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 // ClusterAddress returns the address at which other hosts reach this one. Like k0sctl, it prefers privateAddress, privateInterface and the
 // interface with a gateway to a private network. But it keeps a private address that SSH uses: the host's other private addresses can belong
 // to networks that the others don't have, or move to another host.
-func ClusterAddress(h *config.Host, facts *host.Facts) (netip.Addr, error) {
+func ClusterAddress(h *config.HostEntry, facts *host.Facts) (netip.Addr, error) {
 	if address, err := netip.ParseAddr(h.PrivateAddress); err == nil {
 		return address.Unmap(), nil
 	}

@@ -63,13 +63,13 @@ func (s *Settings) WithTimeout(ctx context.Context) (context.Context, context.Ca
 	return context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %s, see --timeout", s.Timeout))
 }
 
-// Machine is a host in the Cluster document.
+// Machine is a controller or worker: its entry in the cluster file, the connection to it, and its state.
 type Machine struct {
-	Entry   *config.Host
+	Entry   *config.HostEntry
 	Address netip.Addr // that the other hosts use
-	Conn    Remote     // nil if the connection failed
+	Conn    Conn       // nil if the connection failed
 	Facts   *host.Facts
-	K0s     *k0s.Node
+	K0s     *k0s.Instance
 
 	Inspected bool   // Inspect succeeded
 	Problem   error  // why Inspect failed
@@ -166,8 +166,8 @@ func (m *Machine) RestartK0s(ctx context.Context) error {
 }
 
 // Health returns the state of a host from its facts.
-func Health(name string, facts *host.Facts) health.Machine {
-	return health.Machine{
+func Health(name string, facts *host.Facts) health.MachineState {
+	return health.MachineState{
 		Name: name, ClockOffset: facts.ClockOffset, ClockOffsetError: facts.ClockOffsetError, DiskFree: facts.DiskFreeData,
 	}
 }
@@ -226,7 +226,7 @@ func ConnectionRefused(err error) bool {
 }
 
 // Resolve returns the IP addresses of a name on a host, which can differ from those on this machine.
-func Resolve(ctx context.Context, on Remote, name string) ([]netip.Addr, error) {
+func Resolve(ctx context.Context, on Conn, name string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil
 	}
@@ -246,14 +246,14 @@ func Resolve(ctx context.Context, on Remote, name string) ([]netip.Addr, error) 
 
 // CompletesHandshake reports whether a process at the address completes a TLS handshake. Just connecting proves nothing, because the
 // kernel accepts connections even if all processes hang.
-func CompletesHandshake(ctx context.Context, from Remote, to string) bool {
+func CompletesHandshake(ctx context.Context, from Conn, to string) bool {
 	_, err := ServingCertificate(ctx, from, to)
 	return err == nil
 }
 
 // ServingCertificate connects from a host to an address, and returns the certificate that the server presents. It doesn't verify it, and
 // sends no data.
-func ServingCertificate(ctx context.Context, from Remote, to string) (*x509.Certificate, error) {
+func ServingCertificate(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
 	conn, err := from.DialContext(ctx, "tcp", to)

@@ -38,32 +38,32 @@ func TestClusterAddress(t *testing.T) {
 	virtualBox := factsOf("eth0", "eth0 10.0.2.15/24", "eth1 192.168.56.11/24")
 	for name, c := range map[string]struct {
 		facts *host.Facts
-		host  config.Host
+		host  config.HostEntry
 		want  string // or the error
 	}{
-		"connection":                     {two, config.Host{Conn: ssh("198.51.100.5")}, "198.51.100.5"},
-		"IPv6 connection":                {two, config.Host{Conn: ssh("fd00:0:0::5")}, "fd00::5"},
-		"privateAddress":                 {routed, config.Host{Conn: ssh("198.51.100.5"), PrivateAddress: "10.10.0.2"}, "10.10.0.2"},
-		"IPv4 written as IPv6":           {routed, config.Host{PrivateAddress: "::ffff:10.10.0.2"}, "10.10.0.2"},
-		"privateAddress and interface":   {two, config.Host{PrivateInterface: "eth9", PrivateAddress: "10.10.0.2"}, "10.10.0.2"},
-		"privateInterface":               {two, config.Host{Conn: ssh("198.51.100.5"), PrivateInterface: "eth1"}, "10.0.0.5"},
-		"SSH uses the privateInterface":  {two, config.Host{Conn: ssh("fd00::5"), PrivateInterface: "eth1"}, "fd00::5"},
-		"public privateInterface":        {two, config.Host{Conn: ssh("10.0.0.5"), PrivateInterface: "eth0"}, "198.51.100.5"},
-		"unknown interface":              {two, config.Host{Conn: ssh("10.0.0.5"), PrivateInterface: "eth9"}, "the interface eth9 has no address: correct privateInterface"},
-		"link-local address":             {factsOf("", "eth2 fe80::1/64"), config.Host{PrivateInterface: "eth2"}, "the interface eth2 has no address"},
-		"gateway to a private network":   {routed, config.Host{Conn: ssh("198.51.100.5")}, "10.0.0.5"},
-		"both on the same interface":     {factsOf("bond0", "bond0 198.51.100.5/31 10.66.0.5/31"), config.Host{Conn: ssh("198.51.100.5")}, "10.66.0.5"},
-		"SSH uses a private network":     {virtualBox, config.Host{Conn: ssh("192.168.56.11")}, "192.168.56.11"},
-		"name":                           {two, config.Host{Conn: ssh("cp1.example")}, "198.51.100.5"},
-		"name, and a private network":    {routed, config.Host{Conn: ssh("cp1.example")}, "10.0.0.5"},
-		"forwarded port":                 {factsOf("eth0", "eth0 10.0.0.5/24"), config.Host{Conn: ssh("127.0.0.1")}, "10.0.0.5"},
-		"this machine":                   {factsOf("eth0", "eth0 10.0.0.5/24"), config.Host{Conn: config.Connection{Localhost: true}}, "10.0.0.5"},
-		"NAT":                            {factsOf("eth0", "eth0 10.0.0.5/24"), config.Host{Conn: ssh("203.0.113.7")}, "10.0.0.5"},
-		"name, and a virtual address":    {factsOf("eth0", "eth0 10.0.0.40/32 10.0.0.5/24"), config.Host{Conn: ssh("cp1")}, "10.0.0.5"},
-		"name, and IPv6":                 {factsOf("", "eth0 2001:db8::5/64"), config.Host{Conn: ssh("cp1")}, "2001:db8::5"},
-		"name, and no default route":     {factsOf("", "eth3 10.0.0.5/24"), config.Host{Conn: ssh("cp1")}, "10.0.0.5"},
-		"name, and nothing else to tell": {factsOf("", "eth3 10.0.0.5/24", "eth4 10.1.0.5/24"), config.Host{Conn: ssh("cp1")}, "it has no default route"},
-		"unknown addresses":              {factsOf(""), config.Host{Conn: ssh("10.10.0.2")}, "10.10.0.2"},
+		"connection":                     {two, config.HostEntry{Conn: ssh("198.51.100.5")}, "198.51.100.5"},
+		"IPv6 connection":                {two, config.HostEntry{Conn: ssh("fd00:0:0::5")}, "fd00::5"},
+		"privateAddress":                 {routed, config.HostEntry{Conn: ssh("198.51.100.5"), PrivateAddress: "10.10.0.2"}, "10.10.0.2"},
+		"IPv4 written as IPv6":           {routed, config.HostEntry{PrivateAddress: "::ffff:10.10.0.2"}, "10.10.0.2"},
+		"privateAddress and interface":   {two, config.HostEntry{PrivateInterface: "eth9", PrivateAddress: "10.10.0.2"}, "10.10.0.2"},
+		"privateInterface":               {two, config.HostEntry{Conn: ssh("198.51.100.5"), PrivateInterface: "eth1"}, "10.0.0.5"},
+		"SSH uses the privateInterface":  {two, config.HostEntry{Conn: ssh("fd00::5"), PrivateInterface: "eth1"}, "fd00::5"},
+		"public privateInterface":        {two, config.HostEntry{Conn: ssh("10.0.0.5"), PrivateInterface: "eth0"}, "198.51.100.5"},
+		"unknown interface":              {two, config.HostEntry{Conn: ssh("10.0.0.5"), PrivateInterface: "eth9"}, "the interface eth9 has no address: correct privateInterface"},
+		"link-local address":             {factsOf("", "eth2 fe80::1/64"), config.HostEntry{PrivateInterface: "eth2"}, "the interface eth2 has no address"},
+		"gateway to a private network":   {routed, config.HostEntry{Conn: ssh("198.51.100.5")}, "10.0.0.5"},
+		"both on the same interface":     {factsOf("bond0", "bond0 198.51.100.5/31 10.66.0.5/31"), config.HostEntry{Conn: ssh("198.51.100.5")}, "10.66.0.5"},
+		"SSH uses a private network":     {virtualBox, config.HostEntry{Conn: ssh("192.168.56.11")}, "192.168.56.11"},
+		"name":                           {two, config.HostEntry{Conn: ssh("cp1.example")}, "198.51.100.5"},
+		"name, and a private network":    {routed, config.HostEntry{Conn: ssh("cp1.example")}, "10.0.0.5"},
+		"forwarded port":                 {factsOf("eth0", "eth0 10.0.0.5/24"), config.HostEntry{Conn: ssh("127.0.0.1")}, "10.0.0.5"},
+		"this machine":                   {factsOf("eth0", "eth0 10.0.0.5/24"), config.HostEntry{Conn: config.Connection{Localhost: true}}, "10.0.0.5"},
+		"NAT":                            {factsOf("eth0", "eth0 10.0.0.5/24"), config.HostEntry{Conn: ssh("203.0.113.7")}, "10.0.0.5"},
+		"name, and a virtual address":    {factsOf("eth0", "eth0 10.0.0.40/32 10.0.0.5/24"), config.HostEntry{Conn: ssh("cp1")}, "10.0.0.5"},
+		"name, and IPv6":                 {factsOf("", "eth0 2001:db8::5/64"), config.HostEntry{Conn: ssh("cp1")}, "2001:db8::5"},
+		"name, and no default route":     {factsOf("", "eth3 10.0.0.5/24"), config.HostEntry{Conn: ssh("cp1")}, "10.0.0.5"},
+		"name, and nothing else to tell": {factsOf("", "eth3 10.0.0.5/24", "eth4 10.1.0.5/24"), config.HostEntry{Conn: ssh("cp1")}, "it has no default route"},
+		"unknown addresses":              {factsOf(""), config.HostEntry{Conn: ssh("10.10.0.2")}, "10.10.0.2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := ClusterAddress(&c.host, c.facts)
@@ -77,18 +77,18 @@ func TestClusterAddress(t *testing.T) {
 func TestKubeletArgs(t *testing.T) {
 	two := factsOf("", "eth0 198.51.100.5/24", "eth1 10.0.0.5/24")
 	for name, c := range map[string]struct {
-		host config.Host
+		host config.HostEntry
 		want string
 	}{
-		"single address":            {config.Host{Role: config.RoleWorker, Conn: ssh("198.51.100.5")}, ""},
-		"privateAddress":            {config.Host{Role: config.RoleWorker, Conn: ssh("198.51.100.5"), PrivateAddress: "10.0.0.5"}, "--node-ip=10.0.0.5"},
-		"privateInterface":          {config.Host{Role: config.RoleControllerWorker, Conn: ssh("cp1"), PrivateInterface: "eth1"}, "--node-ip=10.0.0.5"},
-		"address found on the host": {config.Host{Role: config.RoleWorker, Conn: ssh("w1")}, "--node-ip=198.51.100.5"},
-		"not the default interface": {config.Host{Role: config.RoleWorker, Conn: ssh("10.0.0.5")}, "--node-ip=10.0.0.5"},
-		"renamed Node":              {config.Host{Role: config.RoleWorker, Conn: ssh("198.51.100.5"), Hostname: "prod-1"}, "--hostname-override=prod-1"},
-		"no kubelet":                {config.Host{Role: config.RoleController, Conn: ssh("cp1"), Hostname: "prod-1"}, ""},
+		"single address":            {config.HostEntry{Role: config.RoleWorker, Conn: ssh("198.51.100.5")}, ""},
+		"privateAddress":            {config.HostEntry{Role: config.RoleWorker, Conn: ssh("198.51.100.5"), PrivateAddress: "10.0.0.5"}, "--node-ip=10.0.0.5"},
+		"privateInterface":          {config.HostEntry{Role: config.RoleControllerWorker, Conn: ssh("cp1"), PrivateInterface: "eth1"}, "--node-ip=10.0.0.5"},
+		"address found on the host": {config.HostEntry{Role: config.RoleWorker, Conn: ssh("w1")}, "--node-ip=198.51.100.5"},
+		"not the default interface": {config.HostEntry{Role: config.RoleWorker, Conn: ssh("10.0.0.5")}, "--node-ip=10.0.0.5"},
+		"renamed Node":              {config.HostEntry{Role: config.RoleWorker, Conn: ssh("198.51.100.5"), Hostname: "prod-1"}, "--hostname-override=prod-1"},
+		"no kubelet":                {config.HostEntry{Role: config.RoleController, Conn: ssh("cp1"), Hostname: "prod-1"}, ""},
 		"cloud provider": {
-			config.Host{Role: config.RoleWorker, PrivateAddress: "10.0.0.5", InstallFlags: []string{"--enable-cloud-provider=true"}}, "",
+			config.HostEntry{Role: config.RoleWorker, PrivateAddress: "10.0.0.5", InstallFlags: []string{"--enable-cloud-provider=true"}}, "",
 		},
 	} {
 		m := &Machine{Entry: &c.host, Facts: two}
@@ -119,7 +119,7 @@ func TestNode(t *testing.T) {
 		"former address of another host": {"w5", "", "dd", "10.0.0.3", ""},
 	} {
 		m := &Machine{
-			Entry: &config.Host{Role: config.RoleWorker, Hostname: c.inFile},
+			Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: c.inFile},
 			Facts: &host.Facts{Hostname: c.hostname, MachineID: c.machineID, Addresses: []netip.Addr{netip.MustParseAddr(c.address)}},
 		}
 		got := ""
@@ -174,10 +174,10 @@ func TestNames(t *testing.T) {
 		machine Machine
 		want    string
 	}{
-		"lowercase, like in Kubernetes":                 {Machine{Entry: &config.Host{}, Facts: &host.Facts{Hostname: "CP1.Example"}}, "cp1.example"},
-		"new host with another one's hostname":          {Machine{New: true, namesake: true, Entry: &config.Host{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "cp1"},
-		"the file only names the Node":                  {Machine{New: true, Entry: &config.Host{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "debian"},
-		"joined host with another hostname in the file": {Machine{Entry: &config.Host{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "debian"},
+		"lowercase, like in Kubernetes":                 {Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Hostname: "CP1.Example"}}, "cp1.example"},
+		"new host with another one's hostname":          {Machine{New: true, namesake: true, Entry: &config.HostEntry{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "cp1"},
+		"the file only names the Node":                  {Machine{New: true, Entry: &config.HostEntry{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "debian"},
+		"joined host with another hostname in the file": {Machine{Entry: &config.HostEntry{Hostname: "CP1"}, Facts: &host.Facts{Hostname: "debian"}}, "debian"},
 	} {
 		if got := c.machine.Name(); got != c.want {
 			t.Errorf("%s: got %s", name, got)

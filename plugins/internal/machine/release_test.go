@@ -18,24 +18,24 @@ import (
 
 func TestOriginOf(t *testing.T) {
 	for name, c := range map[string]struct {
-		host    config.Host
+		host    config.HostEntry
 		there   string // installed version
 		version string // wanted version
 		want    origin
 		donated origin // the result if a member has the wanted version
 	}{
-		"default":                             {config.Host{}, "", "v1.36.3+k0s.2", originDownload, originMember},
-		"installed":                           {config.Host{}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originHost, originHost},
-		"installed, wanted version without v": {config.Host{}, "v1.36.3+k0s.2", "1.36.3+k0s.2", originHost, originHost},
-		"installed, any version wanted":       {config.Host{}, "v1.36.3+k0s.2", "", originHost, originHost},
-		"different version installed":         {config.Host{}, "v1.35.0+k0s.0", "v1.36.3+k0s.2", originDownload, originMember},
-		"uploadBinary":                        {config.Host{UploadBinary: true}, "", "v1.36.3+k0s.2", originCache, originMember},
-		"k0sDownloadURL":                      {config.Host{K0sDownloadURL: "https://mirror"}, "", "v1.36.3+k0s.2", originDownload, originDownload},
-		"uploadBinary, installed":             {config.Host{UploadBinary: true}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originHost, originHost},
-		"k0sBinaryPath":                       {config.Host{K0sBinaryPath: "k0s"}, "", "", originFile, originFile},
-		"k0sBinaryPath, installed":            {config.Host{K0sBinaryPath: "k0s"}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originFile, originFile},
-		"useExistingK0s, different version":   {config.Host{UseExistingK0s: true}, "v1.35.0+k0s.0", "v1.36.3+k0s.2", originHost, originHost},
-		"useExistingK0s, not installed":       {config.Host{UseExistingK0s: true, UploadBinary: true}, "", "", originHost, originHost},
+		"default":                             {config.HostEntry{}, "", "v1.36.3+k0s.2", originDownload, originMember},
+		"installed":                           {config.HostEntry{}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originHost, originHost},
+		"installed, wanted version without v": {config.HostEntry{}, "v1.36.3+k0s.2", "1.36.3+k0s.2", originHost, originHost},
+		"installed, any version wanted":       {config.HostEntry{}, "v1.36.3+k0s.2", "", originHost, originHost},
+		"different version installed":         {config.HostEntry{}, "v1.35.0+k0s.0", "v1.36.3+k0s.2", originDownload, originMember},
+		"uploadBinary":                        {config.HostEntry{UploadBinary: true}, "", "v1.36.3+k0s.2", originCache, originMember},
+		"k0sDownloadURL":                      {config.HostEntry{K0sDownloadURL: "https://mirror"}, "", "v1.36.3+k0s.2", originDownload, originDownload},
+		"uploadBinary, installed":             {config.HostEntry{UploadBinary: true}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originHost, originHost},
+		"k0sBinaryPath":                       {config.HostEntry{K0sBinaryPath: "k0s"}, "", "", originFile, originFile},
+		"k0sBinaryPath, installed":            {config.HostEntry{K0sBinaryPath: "k0s"}, "v1.36.3+k0s.2", "v1.36.3+k0s.2", originFile, originFile},
+		"useExistingK0s, different version":   {config.HostEntry{UseExistingK0s: true}, "v1.35.0+k0s.0", "v1.36.3+k0s.2", originHost, originHost},
+		"useExistingK0s, not installed":       {config.HostEntry{UseExistingK0s: true, UploadBinary: true}, "", "", originHost, originHost},
 	} {
 		m := &Machine{Entry: &c.host, Facts: &host.Facts{K0sVersion: c.there}}
 		if got := originOf(m, c.version, false); got != c.want {
@@ -92,7 +92,7 @@ func TestChooseVersion(t *testing.T) {
 		"different from the running cluster": {config.K0s{Version: "v1.37.0+k0s.0"}, version, "", "the cluster runs k0s v1.36.3+k0s.2, but the cluster file says v1.37.0+k0s.0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			hosts := []*Machine{{Entry: &config.Host{}, Facts: &host.Facts{K0sVersion: c.installed}}}
+			hosts := []*Machine{{Entry: &config.HostEntry{}, Facts: &host.Facts{K0sVersion: c.installed}}}
 			got, err := chooseVersion(t.Context(), web(t, channels), hosts, c.wants, c.running)
 			if err != nil && (c.want == "" || !strings.HasPrefix(err.Error(), c.want)) || err == nil && got != c.want {
 				t.Errorf("got %q, %v; want %q", got, err, c.want)
@@ -114,7 +114,7 @@ func TestChecksumOf(t *testing.T) {
 
 func TestDownloadOf(t *testing.T) {
 	const version, folder = "v1.36.3+k0s.2", "https://github.com/k0sproject/k0s/releases/download/v1.36.3%2Bk0s.2/"
-	m := &Machine{Entry: &config.Host{}, Facts: &host.Facts{Arch: "amd64"}}
+	m := &Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Arch: "amd64"}}
 	want := download{folder + "k0s-v1.36.3%2Bk0s.2-amd64", folder + "sha256sums.txt", "k0s-v1.36.3+k0s.2-amd64"}
 	if got := downloadOf(m, version); got != want {
 		t.Errorf("got %+v", got)
@@ -143,7 +143,7 @@ func releases(content, listed string) http.HandlerFunc {
 func TestCache(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	const version = "v1.36.3+k0s.2"
-	m := &Machine{Entry: &config.Host{}, Facts: &host.Facts{Arch: "amd64"}}
+	m := &Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Arch: "amd64"}}
 	downloads := 0
 	serve := releases("the right k0s", "the right k0s")
 	client := web(t, func(w http.ResponseWriter, r *http.Request) {

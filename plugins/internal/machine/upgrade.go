@@ -54,7 +54,7 @@ func (r *Release) Stage(ctx context.Context, s *Settings, m *Machine) (k0s.Versi
 	} else if err := r.fetch(ctx, s, m, m.NewBinary()); err != nil {
 		return k0s.Version{}, err
 	}
-	staged := k0s.Node{Machine: m.Conn, Binary: m.NewBinary()}
+	staged := k0s.Instance{Conn: m.Conn, Binary: m.NewBinary()}
 	text, err := staged.Version(ctx)
 	if err != nil {
 		return k0s.Version{}, fmt.Errorf("the new k0s binary doesn't start: %w", err)

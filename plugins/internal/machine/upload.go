@@ -19,7 +19,7 @@ type File struct {
 	Size   int64
 	SHA256 string // in hexadecimal
 
-	on Remote // the host that has the file; nil for this machine
+	on Conn // the host that has the file; nil for this machine
 }
 
 // Measure returns a file on this machine with its size and SHA-256.
@@ -50,7 +50,7 @@ type remoteFile struct {
 	stop context.CancelFunc
 }
 
-func openRemote(ctx context.Context, conn Remote, path string) remoteFile {
+func openRemote(ctx context.Context, conn Conn, path string) remoteFile {
 	ctx, stop := context.WithCancel(ctx)
 	read, write := io.Pipe()
 	go func() { write.CloseWithError(conn.Stream(ctx, "cat -- "+shell.Quote(path), nil, write)) }()
@@ -64,7 +64,7 @@ func (f remoteFile) Close() error {
 
 // Upload copies a file to a host, and shows the progress in the line with this name. If the host already has the file, skipped is
 // true.
-func (s *Settings) Upload(ctx context.Context, conn Remote, name string, f File, to string, mode fs.FileMode) (skipped bool, err error) {
+func (s *Settings) Upload(ctx context.Context, conn Conn, name string, f File, to string, mode fs.FileMode) (skipped bool, err error) {
 	content, err := f.open(ctx)
 	if err != nil {
 		return false, err
@@ -75,7 +75,7 @@ func (s *Settings) Upload(ctx context.Context, conn Remote, name string, f File,
 }
 
 // Digest returns the SHA-256 of a file on a host in hexadecimal, or an empty string if the file doesn't exist.
-func Digest(ctx context.Context, conn Remote, file string) (string, error) {
+func Digest(ctx context.Context, conn Conn, file string) (string, error) {
 	out, err := conn.Output(ctx, "[ ! -f "+shell.Quote(file)+" ] || sha256sum <"+shell.Quote(file), nil)
 	if err != nil {
 		return "", fmt.Errorf("looking at %s: %w", file, err)

@@ -80,7 +80,7 @@ func sameHost(a, b *host.Facts) bool {
 
 // checkClocks compares the clocks of all hosts.
 func (op *Operation) checkClocks() []error {
-	var machines []health.Machine
+	var machines []health.MachineState
 	for _, m := range op.Hosts() {
 		machines = append(machines, machine.Health(m.Conn.Name(), m.Facts))
 	}
@@ -158,12 +158,12 @@ func portTaken(where string, port int, process, by string) error {
 // blocks the port.
 func (op *Operation) CheckRoutes(ctx context.Context) []error {
 	type route struct {
-		from  machine.Remote
+		from  machine.Conn
 		to    string
 		guess string // the host, if the file doesn't contain its address
 	}
 	var routes []route
-	toController := func(from machine.Remote, m *controlplane.Controller, port int) {
+	toController := func(from machine.Conn, m *controlplane.Controller, port int) {
 		r := route{from: from, to: netip.AddrPortFrom(m.Address, uint16(port)).String()}
 		if m.Entry.Address() != m.Address.String() {
 			r.guess = m.Conn.Name()

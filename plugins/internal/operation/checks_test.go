@@ -35,7 +35,7 @@ func inspected(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kub
 
 // named is a host that only has a name.
 type named struct {
-	machine.Remote
+	machine.Conn
 	name string
 }
 
@@ -71,7 +71,7 @@ func TestComparePair(t *testing.T) {
 	addr := netip.MustParseAddr
 	machineOf := func(name, hostname, address string, others ...string) *machine.Machine {
 		m := &machine.Machine{
-			Entry:   &config.Host{},
+			Entry:   &config.HostEntry{},
 			Address: addr(address),
 			Conn:    named{name: name},
 			Facts:   &host.Facts{Hostname: hostname},

@@ -60,7 +60,7 @@ func (o *Options) completeText(text []byte) error {
 // balancer's hosts come from --lb.
 func (op *Operation) copyAddress() {
 	lb, seed := op.LoadBalancer.Config, op.ControlPlane.Seed
-	named := slices.ContainsFunc(lb.Hosts, func(h *config.LBHost) bool { return h.Line > 0 })
+	named := slices.ContainsFunc(lb.Hosts, func(h *config.HAProxyEntry) bool { return h.Line > 0 })
 	if !op.Options.Fileless() || named || seed == nil || seed.Config.ExternalAddress() == "" {
 		return
 	}
@@ -91,7 +91,7 @@ func (op *Operation) copyKubeletDirs() {
 
 // copyFlags gives new hosts the same k0s flags as the seed if there's no cluster file. With different components enabled, the
 // controllers would conflict.
-func (op *Operation) copyFlags(hosts []*config.Host) {
+func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 	if !op.Options.Fileless() {
 		return
 	}

@@ -59,7 +59,7 @@ type knowledge struct {
 // them.
 func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalancer) {
 	cluster, lb := &config.Cluster{}, (*config.LoadBalancer)(nil)
-	var saved []*config.Host
+	var saved []*config.HostEntry
 	if k.saved != nil {
 		cluster.Name, cluster.K0s.Config = k.saved.Cluster.Name, k.saved.Cluster.K0s.Config
 		saved, lb = k.saved.Cluster.Controllers(), k.saved.LoadBalancer
@@ -90,7 +90,7 @@ func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalance
 
 // controllers returns the addresses of the controllers, sorted by name. It includes a controller that has left etcd if the
 // ConfigMap still lists it. In this case, ha-eject was interrupted, and has to run again.
-func (k knowledge) controllers(saved []*config.Host) []netip.Addr {
+func (k knowledge) controllers(saved []*config.HostEntry) []netip.Addr {
 	var addresses []netip.Addr
 	add := func(address netip.Addr) {
 		if address = address.Unmap(); !slices.Contains(addresses, address) {
@@ -98,7 +98,7 @@ func (k knowledge) controllers(saved []*config.Host) []netip.Addr {
 		}
 	}
 	for _, m := range k.members {
-		isSaved := func(h *config.Host) bool { return h.Address() == m.PeerAddress.Unmap().String() }
+		isSaved := func(h *config.HostEntry) bool { return h.Address() == m.PeerAddress.Unmap().String() }
 		if m.PeerAddress.IsValid() && (m.Joined || slices.ContainsFunc(saved, isSaved)) {
 			add(m.PeerAddress)
 		}
@@ -107,8 +107,8 @@ func (k knowledge) controllers(saved []*config.Host) []netip.Addr {
 }
 
 // host describes a controller that isn't in the ConfigMap. Its role depends on whether it has a Node.
-func (f *DiscoveryFlags) host(address netip.Addr, k knowledge) *config.Host {
-	h := &config.Host{Conn: f.Override(f.Connection(address.String())), Role: config.RoleController}
+func (f *DiscoveryFlags) host(address netip.Addr, k knowledge) *config.HostEntry {
+	h := &config.HostEntry{Conn: f.Override(f.Connection(address.String())), Role: config.RoleController}
 	if f.DataDir != config.DefaultDataDir {
 		h.DataDir = f.DataDir
 	}

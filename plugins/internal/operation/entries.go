@@ -17,9 +17,9 @@ import (
 // Growth specifies which controllers join a running control plane.
 type Growth struct {
 	// Wanted are the hosts that the user specified. If it's empty, all controllers in the file join that aren't members yet.
-	Wanted []*config.Host
+	Wanted []*config.HostEntry
 	// Unwritten are the wanted hosts that aren't in the file yet.
-	Unwritten []*config.Host
+	Unwritten []*config.HostEntry
 }
 
 // Entries are hosts that the command adds to the cluster file after they've joined.

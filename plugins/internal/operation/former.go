@@ -29,7 +29,7 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 		}
 		// An invalid ConfigMap is replaced later.
 		if before, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text)); err == nil && before.LoadBalancer != nil {
-			file.Hosts = slices.DeleteFunc(before.LoadBalancer.Hosts, func(h *config.LBHost) bool {
+			file.Hosts = slices.DeleteFunc(before.LoadBalancer.Hosts, func(h *config.HAProxyEntry) bool {
 				return op.LoadBalancer.Config.HasHost(h.Address())
 			})
 		}
@@ -37,8 +37,8 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 	op.former = loadbalancer.New(op.Settings, &file)
 	op.former.Inspect(ctx, op.connect)
 	// The cluster file may list the same machine under another name.
-	op.former.Hosts = slices.DeleteFunc(op.former.Hosts, func(h *loadbalancer.Host) bool {
-		same := slices.ContainsFunc(op.LoadBalancer.Hosts, func(current *loadbalancer.Host) bool {
+	op.former.Hosts = slices.DeleteFunc(op.former.Hosts, func(h *loadbalancer.HAProxyMachine) bool {
+		same := slices.ContainsFunc(op.LoadBalancer.Hosts, func(current *loadbalancer.HAProxyMachine) bool {
 			return h.Facts.MachineID == current.Facts.MachineID && h.Facts.Hostname == current.Facts.Hostname
 		})
 		if same {

@@ -20,7 +20,7 @@ func TestFormerBalancers(t *testing.T) {
 	w := machinetest.New(t, strings.ReplaceAll(machinetest.ClusterFile, moved, "10.10.4.20"))
 	w.ControlPlane("10.10.0.2")
 	for address, hostname := range map[string]string{moved: "lb1", removed: "lb3"} {
-		w.Hosts[address] = machinetest.NewHost(t, config.Connection{SSH: &config.SSH{Address: address}}, hostname, address)
+		w.Hosts[address] = machinetest.NewConn(t, config.Connection{SSH: &config.SSH{Address: address}}, hostname, address)
 	}
 	client, dynamic := kubetest.New(&corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.NoteName},

@@ -150,7 +150,7 @@ func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
 			list, _ := servers()
 			return "all ready", machine.Each(ctx, op.ControlPlane.Controllers, op.Settings.Parallel,
 				func(ctx context.Context, m *controlplane.Controller) error {
-					if !slices.ContainsFunc(list, func(s haproxy.Server) bool { return s.Active && s.Address == m.Address }) {
+					if !slices.ContainsFunc(list, func(s haproxy.BackendServer) bool { return s.Active && s.Address == m.Address }) {
 						return nil
 					}
 					return m.Ready(ctx)

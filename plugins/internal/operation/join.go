@@ -50,7 +50,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 // JoinSteps returns the steps of ha-join in the order in which they run. The load balancer only sends traffic to a controller once it's an
 // etcd voter and its API server is ready. The entries are added to the cluster file. The servers in replaced keep receiving traffic,
 // although they're no longer part of the operation.
-func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.Server) []step.Step {
+func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.BackendServer) []step.Step {
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	before, after := loadbalancer.With(cp.MemberServers, replaced...), loadbalancer.With(cp.AllServers, replaced...)
 	return []step.Step{

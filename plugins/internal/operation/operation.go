@@ -105,7 +105,7 @@ func (op *Operation) Inspect(ctx context.Context) error {
 }
 
 // InspectWorkers connects to workers, which replace those that the operation had.
-func (op *Operation) InspectWorkers(ctx context.Context, entries []*config.Host) {
+func (op *Operation) InspectWorkers(ctx context.Context, entries []*config.HostEntry) {
 	machine.Close(op.Workers, op.unreachableWorkers)
 	op.Workers, op.unreachableWorkers = machine.InspectWorkers(ctx, op.connect, entries, op.Settings.Parallel)
 }
@@ -215,7 +215,7 @@ func (op *Operation) Close() {
 // too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The returned context ends
 // if the Lease is lost.
 func (op *Operation) lock(ctx context.Context) (locked context.Context, unlock func(), err error) {
-	var balancers []machine.Remote
+	var balancers []machine.Conn
 	for _, h := range op.LoadBalancer.Hosts {
 		balancers = append(balancers, h.Conn)
 	}
@@ -266,7 +266,7 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 const balancerTimeout = time.Minute
 
 // lockBalancers keeps the syncer from changing HAProxy, and waits until a change that it has started is complete.
-func lockBalancers(ctx context.Context, hosts []machine.Remote) (unlock func(), err error) {
+func lockBalancers(ctx context.Context, hosts []machine.Conn) (unlock func(), err error) {
 	unlock, err = machine.LockAll(ctx, hosts, haproxy.OperationLock, balancerTimeout)
 	if err != nil {
 		return nil, err

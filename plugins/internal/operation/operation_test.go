@@ -57,7 +57,7 @@ func TestSettingsFromRunningController(t *testing.T) {
 		"--disable-components=coredns"), "--kubelet-extra-args=--node-ip=10.10.0.2 --v=2")
 	cp.Seed.Config, _ = config.ParseObject([]byte("spec: {api: {externalAddress: 10.10.4.9, port: 7443}}"))
 	joiner := cp.Controllers[1].Entry
-	op.copyFlags([]*config.Host{joiner})
+	op.copyFlags([]*config.HostEntry{joiner})
 	const flags = "--disable-components=coredns --kubelet-extra-args=--v=2 --node-ip=10.10.1.2"
 	if strings.Join(joiner.InstallFlags, " ") != flags {
 		t.Errorf("got %q", joiner.InstallFlags)

@@ -60,7 +60,7 @@ func hasNode(m *machine.Machine, nodes []kube.Node) bool {
 
 // IsNodeOf reports whether the host's entry in the cluster file has the Node's address or name. That's all that's known about an
 // unreachable host.
-func IsNodeOf(n kube.Node, h *config.Host) bool {
+func IsNodeOf(n kube.Node, h *config.HostEntry) bool {
 	node, _, _ := strings.Cut(n.Name, ".")
 	host, _, _ := strings.Cut(h.Conn.Address(), ".")
 	return strings.EqualFold(n.Name, h.Hostname) || strings.EqualFold(node, host) ||

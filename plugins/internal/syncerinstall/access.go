@@ -44,7 +44,7 @@ type access struct {
 
 // readAccess reads the current state through the administrator's connection. That connection has verified the host, so the host
 // keys that it reads can be trusted. If user is empty, the syncer logs in as the same user as the administrator.
-func readAccess(ctx context.Context, h *loadbalancer.Host, user string) (*access, error) {
+func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string) (*access, error) {
 	address, err := netip.ParseAddr(h.Entry.Address())
 	if err != nil {
 		return nil, errors.New("its address is unknown: set privateAddress to the IP address that the syncer connects to")
@@ -88,7 +88,7 @@ func readAccess(ctx context.Context, h *loadbalancer.Host, user string) (*access
 }
 
 // sshPort returns the port on which the host's sshd listens. The port in the file may be one that a gateway forwards.
-func sshPort(h *loadbalancer.Host) int {
+func sshPort(h *loadbalancer.HAProxyMachine) int {
 	port := h.Entry.SSHPort()
 	if _, listens := h.Facts.ListeningTCP[port]; listens {
 		return port
@@ -223,7 +223,7 @@ mv -f -- "$part" "$file"
 `
 
 // grant allows the key to run the helper on the load balancer.
-func (a *access) grant(ctx context.Context, h *loadbalancer.Host, key ssh.PublicKey) error {
+func (a *access) grant(ctx context.Context, h *loadbalancer.HAProxyMachine, key ssh.PublicKey) error {
 	if rule := a.sudoersRule(); rule != nil && !bytes.HasSuffix(a.sudoers, rule) {
 		write := func(text []byte) error {
 			_, err := h.Conn.Output(ctx, "file="+sudoersPath+"\n"+sudoersScript, bytes.NewReader(text))
@@ -258,7 +258,7 @@ const loginTimeout = 15 * time.Second
 
 // try logs in with the syncer's key and starts the helper. It connects from a controller, because the syncer's pods usually run
 // there.
-func (a *access) try(ctx context.Context, from machine.Remote, key ssh.Signer) error {
+func (a *access) try(ctx context.Context, from machine.Conn, key ssh.Signer) error {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	if err := a.login(ctx, from, key); err != nil {
@@ -268,7 +268,7 @@ func (a *access) try(ctx context.Context, from machine.Remote, key ssh.Signer) e
 	return nil
 }
 
-func (a *access) login(ctx context.Context, from machine.Remote, key ssh.Signer) error {
+func (a *access) login(ctx context.Context, from machine.Conn, key ssh.Signer) error {
 	conn, err := from.DialContext(ctx, "tcp", a.address.String())
 	if err != nil {
 		return err

@@ -48,7 +48,7 @@ type allowance struct {
 
 // allowChanges is what has to change so that the syncer can send traffic to all servers, and run on the new hosts.
 type allowChanges struct {
-	policies map[*loadbalancer.Host][]byte
+	policies map[*loadbalancer.HAProxyMachine][]byte
 	source   *machine.Machine   // a controller with the syncer's image; nil if there's none
 	digest   string             // SHA-256 of the image's archive
 	hosts    []*machine.Machine // those without the image
@@ -57,10 +57,10 @@ type allowChanges struct {
 
 // changes only adds networks to a policy, so networks that an administrator has allowed stay allowed.
 func (a allowance) changes(ctx context.Context) (allowChanges, error) {
-	c := allowChanges{policies: map[*loadbalancer.Host][]byte{}}
+	c := allowChanges{policies: map[*loadbalancer.HAProxyMachine][]byte{}}
 	servers, _ := a.cp.AllServers()
 	var mu sync.Mutex
-	err := a.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.Host) error {
+	err := a.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 		policy, _, err := h.ReadPolicy(ctx)
 		if err != nil || policy == nil {
 			return err
@@ -93,8 +93,8 @@ func (a allowance) changes(ctx context.Context) (allowChanges, error) {
 }
 
 // outside returns the servers that aren't in any of the networks.
-func outside(networks []netip.Prefix, servers []haproxy.Server) []haproxy.Server {
-	var others []haproxy.Server
+func outside(networks []netip.Prefix, servers []haproxy.BackendServer) []haproxy.BackendServer {
+	var others []haproxy.BackendServer
 	for _, s := range servers {
 		if !slices.ContainsFunc(networks, func(n netip.Prefix) bool { return n.Contains(s.Address) }) {
 			others = append(others, s)
@@ -121,7 +121,7 @@ func (a allowance) apply(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	err = a.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.Host) error {
+	err = a.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 		text := c.policies[h]
 		if text == nil {
 			return nil

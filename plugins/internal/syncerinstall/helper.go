@@ -44,7 +44,7 @@ type helperChanges struct {
 	lines  []string
 }
 
-func (s *Installation) helperChanges(ctx context.Context, h *loadbalancer.Host) (c helperChanges, err error) {
+func (s *Installation) helperChanges(ctx context.Context, h *loadbalancer.HAProxyMachine) (c helperChanges, err error) {
 	helper := s.helpers[h.Facts.Arch]
 	installed, err := machine.Digest(ctx, h.Conn, helperPath)
 	if err != nil {
@@ -93,7 +93,7 @@ func (s *Installation) detailHelper(ctx context.Context) ([]string, error) {
 	return lines, nil
 }
 
-func (s *Installation) installHelper(ctx context.Context, h *loadbalancer.Host) error {
+func (s *Installation) installHelper(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 	c, err := s.helperChanges(ctx, h)
 	if err != nil || len(c.lines) == 0 {
 		return err

@@ -48,7 +48,7 @@ func installation(t *testing.T, w *machinetest.World, api *kube.Cluster) *Instal
 // syncerFile is machinetest.ClusterFile with the syncer enabled.
 const syncerFile = machinetest.ClusterFile + "  syncer: {enabled: true, image: registry.example/ha-syncer:v1}\n"
 
-func policyOn(t *testing.T, h *machinetest.Host) *lbhelper.Policy {
+func policyOn(t *testing.T, h *machinetest.Conn) *lbhelper.Policy {
 	t.Helper()
 	policy, err := lbhelper.ParsePolicy([]byte(h.Files[lbhelper.DefaultPolicyPath]))
 	if err != nil {
@@ -170,7 +170,7 @@ func TestAllow(t *testing.T) {
 }
 
 func TestOutside(t *testing.T) {
-	servers := []haproxy.Server{{Address: netip.MustParseAddr("10.0.0.1")}, {Address: netip.MustParseAddr("fd00::1")}, {Address: netip.MustParseAddr("10.1.0.1")}}
+	servers := []haproxy.BackendServer{{Address: netip.MustParseAddr("10.0.0.1")}, {Address: netip.MustParseAddr("fd00::1")}, {Address: netip.MustParseAddr("10.1.0.1")}}
 	got := outside([]netip.Prefix{netip.MustParsePrefix("10.0.0.0/16")}, servers)
 	if !slices.Equal(got, servers[1:]) {
 		t.Errorf("got %v", got)

@@ -69,7 +69,7 @@ func Check(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.
 		}
 		s.helpers[arch] = helper
 	}
-	return s, append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *loadbalancer.Host) error {
+	return s, append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 		_, err := readAccess(ctx, h, wants.User)
 		return err
 	}))...)
@@ -130,7 +130,7 @@ func (s *Installation) waitsFor(ctx context.Context, k *kube.Cluster) (string, e
 // changes is what has to change to install the syncer.
 type changes struct {
 	key     ssh.Signer
-	access  map[*loadbalancer.Host]*access
+	access  map[*loadbalancer.HAProxyMachine]*access
 	objects []*unstructured.Unstructured // all objects; the Namespace and the Secret come first
 	stale   []*unstructured.Unstructured // the objects to create or update
 	hosts   []*machine.Machine           // those without its image
@@ -139,7 +139,7 @@ type changes struct {
 
 // changes finds out what has to change. It changes nothing itself. Until the Secret has a key, every call generates a new one.
 func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
-	c = &changes{access: map[*loadbalancer.Host]*access{}}
+	c = &changes{access: map[*loadbalancer.HAProxyMachine]*access{}}
 	for _, h := range s.lb.Hosts {
 		if c.access[h], err = readAccess(ctx, h, s.lb.Config.Syncer.User); err != nil {
 			return nil, h.At(err)
@@ -205,7 +205,7 @@ func keyOf(ctx context.Context, k *kube.Cluster) ([]byte, error) {
 }
 
 // objects returns all objects of the syncer, including the Secret.
-func (s *Installation) objects(accesses map[*loadbalancer.Host]*access, private []byte) ([]*unstructured.Unstructured, error) {
+func (s *Installation) objects(accesses map[*loadbalancer.HAProxyMachine]*access, private []byte) ([]*unstructured.Unstructured, error) {
 	var known strings.Builder
 	settings := manifests.Settings{Image: s.lb.Config.Syncer.Image, Annotations: map[string]string{}}
 	if s.lb.Config.Syncer.ImageArchive != "" {
@@ -261,7 +261,7 @@ func (s *Installation) install(ctx context.Context) error {
 			}
 		}
 	}
-	err = s.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.Host) error {
+	err = s.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 		if err := c.access[h].grant(ctx, h, c.key.PublicKey()); err != nil {
 			return err
 		}

@@ -19,8 +19,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Host is a host in memory. It logs what's done to it.
-type Host struct {
+// Conn is a connection to a host in memory. It logs what's done to it.
+type Conn struct {
 	t    *testing.T
 	name string
 	// State is the result of Facts.
@@ -45,13 +45,13 @@ type Host struct {
 	log []string
 }
 
-// ErrBroken is an error for Host.Fail.
+// ErrBroken is an error for Conn.Fail.
 var ErrBroken = errors.New("broken")
 
-// NewHost returns a host with Debian's tools and no files.
-func NewHost(t *testing.T, conn config.Connection, hostname string, addresses ...string) *Host {
+// NewConn returns a host with Debian's tools and no files.
+func NewConn(t *testing.T, conn config.Connection, hostname string, addresses ...string) *Conn {
 	t.Helper()
-	h := &Host{
+	h := &Conn{
 		t: t, name: conn.String(), Fail: map[string]error{}, Files: map[string]string{}, Modes: map[string]fs.FileMode{},
 		State: host.Facts{
 			Hostname: hostname, Arch: "amd64", InitSystem: "systemd", PackageManager: "apt",
@@ -65,14 +65,14 @@ func NewHost(t *testing.T, conn config.Connection, hostname string, addresses ..
 }
 
 // Forget clears the log.
-func (h *Host) Forget() {
+func (h *Conn) Forget() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.log = nil
 }
 
 // Log logs an action. It returns the action's error from Fail.
-func (h *Host) Log(format string, args ...any) error {
+func (h *Conn) Log(format string, args ...any) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	line := fmt.Sprintf(format, args...)
@@ -81,23 +81,23 @@ func (h *Host) Log(format string, args ...any) error {
 }
 
 // Did returns the log.
-func (h *Host) Did() string {
+func (h *Conn) Did() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Join(h.log, "\n")
 }
 
 // Name returns the connection's name.
-func (h *Host) Name() string { return h.name }
+func (h *Conn) Name() string { return h.name }
 
 // Facts returns State.
-func (h *Host) Facts(context.Context) (*host.Facts, error) {
+func (h *Conn) Facts(context.Context) (*host.Facts, error) {
 	facts := h.State
 	return &facts, nil
 }
 
 // Output runs a command.
-func (h *Host) Output(ctx context.Context, command string, _ io.Reader) (string, error) {
+func (h *Conn) Output(ctx context.Context, command string, _ io.Reader) (string, error) {
 	if file, looks := strings.CutPrefix(command, "if [ -e "); looks {
 		file, _, _ = strings.Cut(file, " ]")
 		if h.Has(file) {
@@ -129,7 +129,7 @@ func (h *Host) Output(ctx context.Context, command string, _ io.Reader) (string,
 }
 
 // Has reports whether the file exists.
-func (h *Host) Has(path string) bool {
+func (h *Conn) Has(path string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	_, found := h.Files[path]
@@ -137,7 +137,7 @@ func (h *Host) Has(path string) bool {
 }
 
 // ReadFile reads a file.
-func (h *Host) ReadFile(_ context.Context, path string) ([]byte, error) {
+func (h *Conn) ReadFile(_ context.Context, path string) ([]byte, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	data, found := h.Files[path]
@@ -148,7 +148,7 @@ func (h *Host) ReadFile(_ context.Context, path string) ([]byte, error) {
 }
 
 // WriteFile writes a file.
-func (h *Host) WriteFile(_ context.Context, path string, data []byte, mode fs.FileMode) error {
+func (h *Conn) WriteFile(_ context.Context, path string, data []byte, mode fs.FileMode) error {
 	if err := h.Log("write %s", path); err != nil {
 		return err
 	}
@@ -159,10 +159,10 @@ func (h *Host) WriteFile(_ context.Context, path string, data []byte, mode fs.Fi
 }
 
 // Script logs a script.
-func (h *Host) Script(_ context.Context, script string) error { return h.Log("run %s", script) }
+func (h *Conn) Script(_ context.Context, script string) error { return h.Log("run %s", script) }
 
 // Stream streams a file, or the output of another command.
-func (h *Host) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
+func (h *Conn) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
 	file, reads := strings.CutPrefix(command, "cat -- ")
 	if !reads {
 		out, err := h.Output(ctx, command, stdin)
@@ -179,7 +179,7 @@ func (h *Host) Stream(ctx context.Context, command string, stdin io.Reader, stdo
 }
 
 // Upload writes a file.
-func (h *Host) Upload(_ context.Context, src io.Reader, size int64, _, path string, mode fs.FileMode, _ func(int64)) (bool, error) {
+func (h *Conn) Upload(_ context.Context, src io.Reader, size int64, _, path string, mode fs.FileMode, _ func(int64)) (bool, error) {
 	data, err := io.ReadAll(io.LimitReader(src, size))
 	if err == nil {
 		err = h.Log("upload %s", path)
@@ -194,7 +194,7 @@ func (h *Host) Upload(_ context.Context, src io.Reader, size int64, _, path stri
 }
 
 // DialContext calls Dial. HAProxy never responds.
-func (h *Host) DialContext(_ context.Context, network, address string) (net.Conn, error) {
+func (h *Conn) DialContext(_ context.Context, network, address string) (net.Conn, error) {
 	if network == "unix" {
 		return nil, fs.ErrNotExist // HAProxy isn't running
 	}
@@ -205,26 +205,26 @@ func (h *Host) DialContext(_ context.Context, network, address string) (net.Conn
 }
 
 // Lock returns LockErr.
-func (h *Host) Lock(context.Context, string) (func() error, error) {
+func (h *Conn) Lock(context.Context, string) (func() error, error) {
 	return func() error { return nil }, h.LockErr
 }
 
 // PackageAvailable reports whether packages are available.
-func (h *Host) PackageAvailable(context.Context, string) (bool, error) { return !h.NoPackages, nil }
+func (h *Conn) PackageAvailable(context.Context, string) (bool, error) { return !h.NoPackages, nil }
 
 // InstallPackages logs the packages.
-func (h *Host) InstallPackages(_ context.Context, names ...string) error {
+func (h *Conn) InstallPackages(_ context.Context, names ...string) error {
 	return h.Log("install %s", strings.Join(names, " "))
 }
 
 // Service returns a service that logs what's done to it.
-func (h *Host) Service(name string) machine.Service { return service{h, name} }
+func (h *Conn) Service(name string) machine.Service { return service{h, name} }
 
 // Close does nothing.
-func (h *Host) Close() error { return nil }
+func (h *Conn) Close() error { return nil }
 
 type service struct {
-	host *Host
+	host *Conn
 	name string
 }
 

@@ -48,7 +48,7 @@ spec:
 type World struct {
 	File     *config.File
 	Settings *machine.Settings
-	Hosts    map[string]*Host // by address
+	Hosts    map[string]*Conn // by address
 	Output   *bytes.Buffer    // progress output
 
 	t *testing.T
@@ -65,11 +65,11 @@ func New(t *testing.T, file string) *World {
 		t.Fatal(err)
 	}
 	out := &bytes.Buffer{}
-	w := &World{t: t, File: parsed, Hosts: map[string]*Host{}, Output: out, Settings: &machine.Settings{
+	w := &World{t: t, File: parsed, Hosts: map[string]*Conn{}, Output: out, Settings: &machine.Settings{
 		Parallel: 10, Timeout: 50 * time.Millisecond, Report: report.New(out, report.Options{Mode: report.ModePlain}),
 	}}
 	add := func(prefix string, i int, conn config.Connection, address string) {
-		w.Hosts[address] = NewHost(t, conn, fmt.Sprintf("%s%d", prefix, i+1), address)
+		w.Hosts[address] = NewConn(t, conn, fmt.Sprintf("%s%d", prefix, i+1), address)
 	}
 	for i, h := range parsed.Cluster.Controllers() {
 		add("cp", i, h.Conn, h.Address())
@@ -84,7 +84,7 @@ func New(t *testing.T, file string) *World {
 }
 
 // Connect connects to a host. It's a machine.ConnectFunc.
-func (w *World) Connect(_ context.Context, conn config.Connection) (machine.Remote, error) {
+func (w *World) Connect(_ context.Context, conn config.Connection) (machine.Conn, error) {
 	h := w.Hosts[conn.Address()]
 	if h == nil {
 		return nil, fmt.Errorf("connecting to %s: no route to host", conn)

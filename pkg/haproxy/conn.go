@@ -7,8 +7,8 @@ import (
 	"net"
 )
 
-// Machine gives root access to the host that HAProxy runs on. The plugins use SSH. A program on that host accesses it directly.
-type Machine interface {
+// Conn gives root access to the host that HAProxy runs on. The plugins use SSH. A program on that host accesses it directly.
+type Conn interface {
 	// Output runs a shell command and returns its standard output without the last newline. If the command fails, the error
 	// includes its standard error.
 	Output(ctx context.Context, command string, stdin io.Reader) (string, error)

@@ -13,9 +13,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// Remote is a connection to a host: a *host.Host, or a fake in tests.
-type Remote interface {
-	haproxy.Machine
+// Conn is a connection to a host: a *host.Conn, or a fake in tests.
+type Conn interface {
+	haproxy.Conn
 	Name() string
 	Facts(ctx context.Context) (*host.Facts, error)
 	Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error
@@ -36,17 +36,17 @@ type Service interface {
 	Disable(ctx context.Context) error
 }
 
-// connected adapts a *host.Host to the Remote interface.
-type connected struct{ *host.Host }
+// connected adapts a *host.Conn to the Conn interface.
+type connected struct{ *host.Conn }
 
-func (c connected) Service(name string) Service { return c.Host.Service(name) }
+func (c connected) Service(name string) Service { return c.Conn.Service(name) }
 
 // ConnectFunc connects to a host.
-type ConnectFunc func(ctx context.Context, conn config.Connection) (Remote, error)
+type ConnectFunc func(ctx context.Context, conn config.Connection) (Conn, error)
 
 // ConnectBy returns a ConnectFunc that uses the connector.
 func ConnectBy(connector *host.Connector) ConnectFunc {
-	return func(ctx context.Context, conn config.Connection) (Remote, error) {
+	return func(ctx context.Context, conn config.Connection) (Conn, error) {
 		h, err := connector.Connect(ctx, conn)
 		if err != nil {
 			return nil, err

@@ -12,8 +12,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Machine runs commands and accesses files on the host, as root.
-type Machine interface {
+// Conn runs commands and accesses files on the host, as root.
+type Conn interface {
 	Output(ctx context.Context, command string, stdin io.Reader) (string, error)
 	Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error
 	ReadFile(ctx context.Context, path string) ([]byte, error)
@@ -35,23 +35,23 @@ const (
 	WorkerService     = "k0sworker"
 )
 
-// Node is k0s on one host.
-type Node struct {
-	Machine Machine
+// Instance is k0s on one host.
+type Instance struct {
+	Conn    Conn
 	Binary  string // default: DefaultBinary
 	DataDir string // default: DefaultDataDir
 	// KubeletRootDir is the kubelet's data directory. If it's empty, k0s uses a folder in DataDir.
 	KubeletRootDir string
 }
 
-func (n *Node) binary() string {
+func (n *Instance) binary() string {
 	if n.Binary == "" {
 		return DefaultBinary
 	}
 	return n.Binary
 }
 
-func (n *Node) dataDir() string {
+func (n *Instance) dataDir() string {
 	if n.DataDir == "" {
 		return DefaultDataDir
 	}
@@ -59,22 +59,22 @@ func (n *Node) dataDir() string {
 }
 
 // PKI returns the path of a file in k0s's pki directory.
-func (n *Node) PKI(elements ...string) string {
+func (n *Instance) PKI(elements ...string) string {
 	return path.Join(append([]string{n.dataDir(), "pki"}, elements...)...)
 }
 
 // run runs a k0s command. The arguments must not contain secrets, because every user on the host can see them.
-func (n *Node) run(ctx context.Context, args ...string) (string, error) {
-	return n.Machine.Output(ctx, shell.Join(append([]string{n.binary()}, args...)), nil)
+func (n *Instance) run(ctx context.Context, args ...string) (string, error) {
+	return n.Conn.Output(ctx, shell.Join(append([]string{n.binary()}, args...)), nil)
 }
 
 // runIn runs a k0s command with --data-dir, if that isn't the default. Don't use it for version, status, start and stop: they
 // don't have this flag (k0s v1.36.3, cmd).
-func (n *Node) runIn(ctx context.Context, args ...string) (string, error) {
+func (n *Instance) runIn(ctx context.Context, args ...string) (string, error) {
 	return n.run(ctx, n.inDataDir(args)...)
 }
 
-func (n *Node) inDataDir(args []string) []string {
+func (n *Instance) inDataDir(args []string) []string {
 	if n.dataDir() != DefaultDataDir {
 		args = append(args, "--data-dir", n.dataDir())
 	}
@@ -82,7 +82,7 @@ func (n *Node) inDataDir(args []string) []string {
 }
 
 // Version returns the version of the k0s binary, such as "v1.36.3+k0s.2".
-func (n *Node) Version(ctx context.Context) (string, error) {
+func (n *Instance) Version(ctx context.Context) (string, error) {
 	out, err := n.run(ctx, "version")
 	if err != nil {
 		return "", fmt.Errorf("getting k0s's version: %w", err)
@@ -91,8 +91,8 @@ func (n *Node) Version(ctx context.Context) (string, error) {
 }
 
 // AdminKubeconfig returns the administrator's kubeconfig for the API server on this host, at localhost.
-func (n *Node) AdminKubeconfig(ctx context.Context) ([]byte, error) {
-	data, err := n.Machine.ReadFile(ctx, n.PKI("admin.conf"))
+func (n *Instance) AdminKubeconfig(ctx context.Context) ([]byte, error) {
+	data, err := n.Conn.ReadFile(ctx, n.PKI("admin.conf"))
 	if err != nil {
 		return nil, fmt.Errorf("reading k0s's admin kubeconfig: %w", err)
 	}
@@ -100,7 +100,7 @@ func (n *Node) AdminKubeconfig(ctx context.Context) ([]byte, error) {
 }
 
 // ExternalKubeconfig creates an administrator's kubeconfig for spec.api.externalAddress.
-func (n *Node) ExternalKubeconfig(ctx context.Context) ([]byte, error) {
+func (n *Instance) ExternalKubeconfig(ctx context.Context) ([]byte, error) {
 	out, err := n.runIn(ctx, "kubeconfig", "admin")
 	if err != nil {
 		return nil, fmt.Errorf("creating an admin kubeconfig: %w", err)
@@ -116,10 +116,10 @@ trap 'exit 1' HUP INT TERM
 
 // ClientCertificate creates a client certificate for a user without groups, and returns it with its key. It's valid for ten years, or
 // for one year with k0s before v1.33.
-func (n *Node) ClientCertificate(ctx context.Context, user string) ([]byte, error) {
+func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, error) {
 	create := shell.Join(append([]string{n.binary()}, n.inDataDir([]string{"kubeconfig", "create", user})...))
 	script := "file=" + shell.Quote(n.PKI(user)) + "\n" + strings.ReplaceAll(clientCertificateScript, "$create", create)
-	out, err := n.Machine.Output(ctx, script, nil)
+	out, err := n.Conn.Output(ctx, script, nil)
 	if err != nil {
 		return nil, fmt.Errorf("creating a client certificate for %s: %w", user, err)
 	}
@@ -128,9 +128,9 @@ func (n *Node) ClientCertificate(ctx context.Context, user string) ([]byte, erro
 
 // HasEtcdData reports whether the host has an etcd database. If it does, k0s ignores a join token and continues as the same etcd
 // member (k0s v1.36.3, cmd/controller).
-func (n *Node) HasEtcdData(ctx context.Context) (bool, error) {
+func (n *Instance) HasEtcdData(ctx context.Context) (bool, error) {
 	file := shell.Word(path.Join(n.dataDir(), "etcd", "member", "snap", "db"))
-	out, err := n.Machine.Output(ctx, "if [ -e "+file+" ]; then echo yes; else echo no; fi", nil)
+	out, err := n.Conn.Output(ctx, "if [ -e "+file+" ]; then echo yes; else echo no; fi", nil)
 	if err != nil {
 		return false, fmt.Errorf("looking for etcd's data: %w", err)
 	}
@@ -138,7 +138,7 @@ func (n *Node) HasEtcdData(ctx context.Context) (bool, error) {
 }
 
 // DefaultConfig returns a k0s.yaml with k0s's defaults.
-func (n *Node) DefaultConfig(ctx context.Context) ([]byte, error) {
+func (n *Instance) DefaultConfig(ctx context.Context) ([]byte, error) {
 	out, err := n.run(ctx, "config", "create")
 	if err != nil {
 		return nil, fmt.Errorf("getting k0s's default configuration: %w", err)

@@ -9,7 +9,7 @@ import (
 func TestVersionOfTheBinary(t *testing.T) {
 	const command = "/opt/k0s version"
 	m := newMachine(t, map[string]answer{command: {output: "v1.36.3+k0s.2\n"}})
-	version, err := (&Node{Machine: m, Binary: "/opt/k0s", DataDir: "/data"}).Version(t.Context())
+	version, err := (&Instance{Conn: m, Binary: "/opt/k0s", DataDir: "/data"}).Version(t.Context())
 	if err != nil || version != "v1.36.3+k0s.2" {
 		t.Errorf("got %q, %v", version, err)
 	}
@@ -17,7 +17,7 @@ func TestVersionOfTheBinary(t *testing.T) {
 }
 
 func TestPKI(t *testing.T) {
-	for want, node := range map[string]Node{
+	for want, node := range map[string]Instance{
 		"/var/lib/k0s/pki/etcd/ca.crt": {},
 		"/data/k0s/pki/etcd/ca.crt":    {DataDir: "/data/k0s/"},
 	} {
@@ -31,7 +31,7 @@ func TestKubeconfigs(t *testing.T) {
 	const admin = "/usr/local/bin/k0s kubeconfig admin --data-dir /data"
 	m := newMachine(t, map[string]answer{admin: {output: "admin"}})
 	m.files["/data/pki/admin.conf"] = file{data: "local"}
-	node := &Node{Machine: m, DataDir: "/data"}
+	node := &Instance{Conn: m, DataDir: "/data"}
 
 	if got, err := node.AdminKubeconfig(t.Context()); err != nil || string(got) != "local" {
 		t.Errorf("got %q, %v", got, err)
@@ -65,7 +65,7 @@ file=`+m.root+`/run/k0s/pki/$3
 echo key >"$file.key"
 [ "$*" = "$(echo kubeconfig create anna --data-dir `+m.root+`/run/k0s `+c.flag+`)" ] && echo certificate >"$file.crt"
 `, 0o755)
-			got, err := (&Node{Machine: m, DataDir: "/run/k0s"}).ClientCertificate(t.Context(), "anna")
+			got, err := (&Instance{Conn: m, DataDir: "/run/k0s"}).ClientCertificate(t.Context(), "anna")
 			if (err != nil) != (c.want == "") || err == nil && string(got) != c.want+"\n" {
 				t.Errorf("got %q, %v", got, err)
 			}
@@ -80,12 +80,12 @@ func TestHasEtcdData(t *testing.T) {
 	const command = "if [ -e /data/etcd/member/snap/db ]; then echo yes; else echo no; fi"
 	for output, want := range map[string]bool{"yes": true, "no": false} {
 		m := newMachine(t, map[string]answer{command: {output: output}})
-		if got, err := (&Node{Machine: m, DataDir: "/data"}).HasEtcdData(t.Context()); err != nil || got != want {
+		if got, err := (&Instance{Conn: m, DataDir: "/data"}).HasEtcdData(t.Context()); err != nil || got != want {
 			t.Errorf("%s: got %v, %v", output, got, err)
 		}
 	}
 	m := newMachine(t, map[string]answer{command: {err: errBroken}})
-	if _, err := (&Node{Machine: m, DataDir: "/data"}).HasEtcdData(t.Context()); !errors.Is(err, errBroken) {
+	if _, err := (&Instance{Conn: m, DataDir: "/data"}).HasEtcdData(t.Context()); !errors.Is(err, errBroken) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -132,7 +132,8 @@ func withoutSecretValues(v any) any {
 	case map[string]any:
 		m := make(map[string]any, len(v))
 		for name, value := range v {
-			if m[name] = withoutSecretValues(value); mayBeSecret(name) {
+			_, hasFields := value.(map[string]any) // the values of a worker profile do, but those of a Helm chart are a text
+			if m[name] = withoutSecretValues(value); mayBeSecret(name) && !(name == "values" && hasFields) {
 				m[name] = hidden
 			}
 		}

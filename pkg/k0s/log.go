@@ -9,14 +9,31 @@ import (
 	"strings"
 )
 
-// readErrors prints the lines of k0s's recent log that can say why a process has ended. k0s's log contains the output of its components, which
-// can have thousands of other lines. With OpenRC, the log is a file.
-const readErrors = `{ journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService + ` || tail -n 20000 /var/log/k0s.err; } 2>/dev/null | ` +
-	`grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided' | tail -n 200`
+// recentLog prints k0s's recent log. With OpenRC, it's a file.
+const recentLog = `journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService + ` || tail -n 20000 /var/log/k0s.err`
+
+// currentLog prints the log of $service since its last start.
+const currentLog = `journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --value "$service")"`
+
+// onlyErrors keeps the lines that can say why a process has ended. k0s's log contains the output of its components, which can have thousands
+// of other lines.
+const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided' | tail -n 200`
 
 // LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
 func (n *Instance) LastError(ctx context.Context) string {
-	log, err := n.Conn.Output(ctx, readErrors, nil)
+	return n.lastErrorIn(ctx, recentLog)
+}
+
+// StartError is like LastError, but prefers errors since the service's last start.
+func (n *Instance) StartError(ctx context.Context, service string) string {
+	if text := n.lastErrorIn(ctx, "service="+service+"; "+currentLog); text != "" {
+		return text
+	}
+	return n.LastError(ctx)
+}
+
+func (n *Instance) lastErrorIn(ctx context.Context, command string) string {
+	log, err := n.Conn.Output(ctx, "{ "+command+"; } 2>/dev/null | "+onlyErrors, nil)
 	if err != nil {
 		return "" // there's another way to find out: the user reads the log
 	}

@@ -56,8 +56,7 @@ func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
 // crashScript prints the processes that keep ending. k0s starts a component again if it ends (k0s v1.36.3, pkg/supervisor).
 const crashScript = `[ -d /run/systemd/system ] || exit 0
 systemctl -q is-active "$service" || echo k0s
-journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --value "$service")" |
-	sed -n 's/.*msg="Restarted (2)".*component=\(etcd\|containerd\|kube[a-z-]*\).*/\1/p'`
+` + currentLog + ` | sed -n 's/.*msg="Restarted (2)".*component=\(etcd\|containerd\|kube[a-z-]*\).*/\1/p'`
 
 // Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started. Without systemd, it finds
 // none.

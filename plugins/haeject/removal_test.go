@@ -251,7 +251,7 @@ func TestArgumentIsNotAController(t *testing.T) {
 		if _, err := findRemoval(t.Context(), w.cp(), r); !errors.Is(err, errUnknown) {
 			t.Errorf("%s: got %v", argument, err)
 		}
-		found, err := findWorker(t.Context(), w.op, r, w.File.Cluster.Workers())
+		found, err := findWorker(t.Context(), w.op, r, machinetest.New(t, machinetest.ClusterFile).File.Cluster.Workers())
 		if err != nil || (found != nil) != isWorker || isWorker && (found.name() != "w1" || found.entry == nil) {
 			t.Errorf("%s: got %+v, %v", argument, found, err)
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -127,6 +128,9 @@ func (a *attempt) write(ctx context.Context) error {
 	return a.K0s.Reinstall(ctx, a.Install)
 }
 
+// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status from before the restart.
+const statusDelay = 2 * time.Second
+
 // restart restarts k0s, and waits until everything on the host works again.
 func (a *attempt) restart(ctx context.Context, hasNode bool) error {
 	var err error
@@ -143,9 +147,15 @@ func (a *attempt) restart(ctx context.Context, hasNode bool) error {
 		return err
 	}
 	a.line.Update("waiting for its Node")
+	lastMissing := time.Now()
 	return a.cp.AwaitK0s(ctx, a.Machine, "the Node of "+a.Name()+" is ready", func(ctx context.Context) error {
 		n, err := k.NodeSince(ctx, cmp.Or(a.node.Name, a.NodeName()), a.Restarted)
-		if err == nil && a.node.Ready && !n.Ready {
+		switch {
+		case err != nil:
+			lastMissing = time.Now()
+		case time.Since(lastMissing) < statusDelay:
+			err = errors.New("its kubelet has just started")
+		case a.node.Ready && !n.Ready:
 			err = errors.New(n.Problem)
 		}
 		return err

@@ -122,7 +122,7 @@ func (s *site) updateWithFullDisk() {
 		s.sh(guide[1], "cat /dev/zero >/etc/k0s/full || true")
 		return nil
 	}
-	for _, moment := range []string{"update-controllers: drained", "update-controllers"} { // after it has saved the settings, and before
+	for _, moment := range []string{"update-controllers: changing its", "update-controllers"} { // after it has saved the settings, and before
 		s.says(s.follow(haUpdate, nil, s.at(moment, fill), "--yes"), "No space left")
 		s.sh(guide[1], "rm /etc/k0s/full && diff /root/k0s/k0s.yaml /etc/k0s/k0s.yaml")
 	}

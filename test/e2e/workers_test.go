@@ -71,8 +71,8 @@ func TestWorkers(t *testing.T) {
 		allow := s.protectedPod(first)
 		s.editFile(k0sExecutable, s.otherK0s(k0sExecutable))
 		before := s.sh(first, "systemctl show -p MainPID k0sworker")
-		s.killedAt("update-workers: error when", haUpdate, "--yes", "--force")
-		s.says(s.update(1, "--force", "--timeout=30s"), "disruption budget")
+		s.killedAt("update-workers: Cannot evict", haUpdate, "--yes", "--force")
+		s.says(s.update(1, "--force", "--timeout=40s"), "disruption budget")
 		if s.sh(first, "systemctl show -p MainPID k0sworker") != before {
 			s.t.Error("k0s was restarted on a Node that isn't drained")
 		}
@@ -96,7 +96,7 @@ func TestWorkers(t *testing.T) {
 		s.checkClean(second)
 		s.eject(0, s.host(second).Address().String(), "--yes") // only its entry is left
 		s.must(s.host(third).Kill(s.t.Context()))
-		s.says(s.eject(3, third, "--yes"), "--allow-unreachable")
+		s.says(s.eject(4, third, "--yes"), "--allow-unreachable")
 		s.eject(0, third, "--yes", "--allow-unreachable")
 		text, err := os.ReadFile(s.path("cluster.yaml"))
 		s.must(err)

@@ -97,7 +97,7 @@ func (s *Settings) AwaitK0s(ctx context.Context, m *Machine, what string, condit
 	if err == nil {
 		return nil
 	}
-	if last := m.K0s.LastError(ctx); last != "" {
+	if last := m.K0s.StartError(ctx, m.ServiceName()); last != "" {
 		return fmt.Errorf("%w: %s", err, last)
 	}
 	return err

@@ -41,11 +41,11 @@ type attempt struct {
 	line *report.HostLine
 	node kube.Node // before the update
 
-	unsettled bool // the host has settings that aren't known to work
+	unfinished bool // the host may not work, so the next run has to continue its update
 }
 
 func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Node) *attempt {
-	a := &attempt{Update: u, cp: cp, line: cp.Report.Host(u.Name()), unsettled: u.Service.Interrupted}
+	a := &attempt{Update: u, cp: cp, line: cp.Report.Host(u.Name()), unfinished: u.Service.Interrupted}
 	if n := u.Node(nodes); n != nil {
 		a.node = *n
 	}
@@ -66,7 +66,7 @@ func (a *attempt) run(ctx context.Context, f func(context.Context) error) error 
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if a.unsettled {
+	if a.unfinished {
 		return fmt.Errorf("%w\nThe update of %s isn't finished. Once the problem is fixed, run the same command again", err, a.Name())
 	}
 	if failed := a.RunCommands(ctx, a.line, "upgrade.after", a.Entry.Hooks.AfterUpgrade); failed != nil {
@@ -80,7 +80,7 @@ func (a *attempt) run(ctx context.Context, f func(context.Context) error) error 
 
 // apply writes the new settings and restarts k0s. If k0s doesn't work with them, it restores the former ones.
 func (a *attempt) apply(ctx context.Context) error {
-	a.unsettled = true
+	a.unfinished = true
 	a.line.Update("changing its settings")
 	err := a.At(a.write(ctx))
 	restarted := err == nil
@@ -88,11 +88,13 @@ func (a *attempt) apply(ctx context.Context) error {
 		a.line.Update("restarting k0s")
 		err = a.restart(ctx, a.Entry.RunsKubelet())
 	}
-	if _, refused := errors.AsType[*cli.RefusedError](err); refused {
+	switch _, refused := errors.AsType[*cli.RefusedError](err); {
+	case err == nil:
+		a.unfinished = false
+		return nil
+	case refused:
 		restarted = false
-	}
-	if err == nil || ctx.Err() != nil || errors.Is(err, host.ErrDisconnected) {
-		a.unsettled = err != nil
+	case ctx.Err() != nil, errors.Is(err, host.ErrDisconnected):
 		return err
 	}
 	a.line.Update("restoring its former settings")
@@ -104,7 +106,7 @@ func (a *attempt) apply(ctx context.Context) error {
 	if failed != nil {
 		return fmt.Errorf("%w\nGoing back to the former settings failed, too: %w", err, failed)
 	}
-	a.unsettled = false
+	a.unfinished = false
 	return fmt.Errorf("%w\n%s uses its former settings again", err, a.Name())
 }
 

@@ -126,16 +126,16 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 		if tried = err == nil; tried {
 			err = a.apply(ctx)
 		}
-		if tried && a.unsettled {
+		if tried && a.unfinished {
 			return err // it stays cordoned
 		}
 		if failed := drain.Undo(context.WithoutCancel(ctx)); failed != nil {
-			a.unsettled = true
+			a.unfinished = true
 			return errors.Join(err, failed)
 		}
 		return err
 	})
-	wasBroken := a.unsettled && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either
+	wasBroken := a.unfinished && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either
 	if err == nil || ctx.Err() != nil || tried && !wasBroken {
 		return err
 	}

@@ -105,6 +105,7 @@ func (s *site) updateWhileAnotherFails() {
 	if r.code != 3 || s.sh(guide[1], "pgrep -x etcd") != before {
 		s.t.Errorf("exit code %d: it must refuse to restart k0s, because etcd would lose its quorum", r.code)
 	}
+	s.sh(guide[1], "! grep -sF "+s.t.Name()+" /etc/k0s/kubectl-ha.env")
 	s.must(other.Start(s.t.Context()))
 	s.eventually("all members are healthy", s.membersAreWell)
 

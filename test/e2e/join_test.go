@@ -110,7 +110,7 @@ func (s *site) joinRefused() {
 }
 
 // joinCutFromMembers blocks the traffic between the new controller and the others as soon as the join begins. So the new one
-// becomes a learner, but never catches up.
+// becomes a member, but never catches up.
 func (s *site) joinCutFromMembers() {
 	joiner := s.host("cp4")
 	learned := false

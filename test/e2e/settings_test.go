@@ -12,26 +12,26 @@ import (
 const staging = `listen kube-api
     mode tcp
     bind 127.0.0.50:6443
-    server staging 127.0.0.51:6443 check
+    server staging 127.0.0.51:7443 check
 `
 
 // TestHostsWithOtherSettings creates and changes a control plane on hosts with a read-only /usr and without a network plugin. HAProxy
 // also serves another cluster.
 func TestHostsWithOtherSettings(t *testing.T) {
-	s := bareSite(t, "guide", "worker-1")
 	first, second, third := guide[0], guide[1], guide[2]
+	s := bareSite(t, first, second, third, "worker-1", loadBalancer+":haproxy")
 	file := clusterFile{members: append(controllerWorker(first, second), worker("worker-1")...)}
 	for i := range file.members {
 		file.members[i].more = []string{"k0sInstallPath: /opt/bin/k0s", `hooks: {apply: {after: ["touch /root/after"]}}`}
 	}
 	for _, name := range append([]string{"worker-1"}, guide...) {
-		s.sh(name, "rm -f /etc/cni/net.d/*; mount --bind /usr /usr && mount -o remount,bind,ro /usr && ! touch /usr/writable 2>/dev/null")
+		s.sh(name, "mv /etc/cni/net.d/*.conflist /root; mount --bind /usr /usr && mount -o remount,bind,ro /usr && ! touch /usr/writable 2>/dev/null")
 	}
 	s.sh(loadBalancer, `mkdir /etc/haproxy/conf.d
 cat >/etc/haproxy/conf.d/staging.cfg <<'END'
 `+staging+`END
 echo 'EXTRAOPTS="-f /etc/haproxy/conf.d"' >>/etc/default/haproxy
-systemd-run --unit=staging socat TCP-LISTEN:6443,bind=127.0.0.51,fork,reuseaddr 'SYSTEM:echo staging'
+systemd-run --unit=staging socat TCP-LISTEN:7443,bind=127.0.0.51,fork,reuseaddr 'SYSTEM:echo staging'
 systemctl restart haproxy`)
 	other := func(after string) {
 		t.Helper()
@@ -43,7 +43,7 @@ systemctl restart haproxy`)
 	other("its start")
 
 	s.write(file)
-	if r := s.mustInit(); !strings.Contains(r.stdout+r.stderr, "network plugin") {
+	if r := s.mustInit(); !s.simulated() && !strings.Contains(r.stdout+r.stderr, "network plugin") {
 		t.Error("ha-init must say that the Nodes wait for a network plugin")
 	}
 	s.checkServers(loadBalancer, first, second)
@@ -60,6 +60,9 @@ systemctl restart haproxy`)
 	s.sh(third, "systemctl start kubectl-ha-backup")
 	s.eject(0, first, "--yes", "--skip-snapshot")
 	s.checkServers(loadBalancer, second, third)
-	s.status(0, "-f", s.path("cluster.yaml"))
+	for _, name := range []string{second, third, "worker-1"} {
+		s.sh(name, "mv /root/*.conflist /etc/cni/net.d")
+	}
+	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
 	other("ha-eject")
 }

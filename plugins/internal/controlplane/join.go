@@ -243,35 +243,35 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 	return nil
 }
 
-// undoTimeout limits how long undoing a join may take on the host. Without its etcd member, k0s takes half a minute to stop.
+// undoTimeout limits how long undoing a join may take. Without its etcd member, k0s takes half a minute to stop.
 const undoTimeout = 2 * time.Minute
 
-// undoJoin undoes a failed join: it removes the learner and resets the host. A host that's already a voter stays. If the run was
-// interrupted, undoJoin does nothing, because the next run continues the join.
+// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.36.1, k0s adds voters
+// instead of learners, and they count toward the quorum even if they never start. If the run was interrupted,
+// undoJoin does nothing, because the next run continues the join.
 func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	if ctx.Err() != nil {
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
+	defer cancel()
+	partlyJoined := func(err error) error {
+		return fmt.Errorf("%s is only partly joined: %w: rerun the command, or `kubectl ha-recover` if etcd has lost its quorum", m.Conn.Name(), err)
+	}
 	member, err := cp.memberOf(ctx, m)
 	if err != nil && !errors.Is(err, errNoMember) {
-		return fmt.Errorf("%s is only partly joined: %w: rerun the command", m.Conn.Name(), err)
+		return partlyJoined(err)
 	}
-	if err == nil && !member.Learner {
-		if member.Idle() {
-			return fmt.Errorf("%s is only partly joined: etcd lists it (%s), but it hasn't started: rerun the command",
-				m.Conn.Name(), member)
-		}
+	if err == nil && !member.Idle() {
 		return nil
 	}
 	// Remove the learner even if its host is unreachable, because etcd allows only one. Remove it before k0s stops: if it has
 	// just become a voter, stopping it first could cost the quorum.
 	if err == nil {
 		if err := cp.api.etcd.RemoveIdle(ctx, member); err != nil {
-			return err
+			return partlyJoined(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
-	defer cancel()
 	err = m.Conn.Service(k0s.ControllerService).Stop(ctx)
 	if err == nil {
 		err = m.K0s.Reset(ctx)

@@ -238,9 +238,10 @@ func TestAbandon(t *testing.T) {
 		did     string
 		removed string
 	}{
-		"not a member": {nil, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", ""},
-		"learner":      {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", "1 removes idle 2"},
-		"voter stays":  {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "", ""},
+		"not a member":    {nil, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", ""},
+		"learner":         {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", "1 removes idle 2"},
+		"unstarted voter": {[]etcd.Member{etcdtest.Member(2, "", "10.10.1.2")}, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", "1 removes idle 2"},
+		"voter stays":     {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, cluster, e := joinWorld(t, c.members...)
@@ -260,14 +261,6 @@ func TestAbandon(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		if err := cluster.undoJoin(ctx, cluster.Controllers[1]); err != nil || w.Hosts["10.10.1.2"].Did() != "" {
-			t.Errorf("got %v after %s", err, w.Hosts["10.10.1.2"].Did())
-		}
-	})
-	t.Run("unstarted voter", func(t *testing.T) {
-		w, cluster, _ := joinWorld(t, etcdtest.Member(2, "", "10.10.1.2"))
-		err := cluster.undoJoin(t.Context(), cluster.Controllers[1])
-		const want = "root@10.10.1.2:22 is only partly joined: etcd lists it (unstarted member 2), but it hasn't started: rerun the command"
-		if err == nil || err.Error() != want || w.Hosts["10.10.1.2"].Did() != "" {
 			t.Errorf("got %v after %s", err, w.Hosts["10.10.1.2"].Did())
 		}
 	})

@@ -52,7 +52,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Snapshot, "snapshot", "",
 		"file for the etcd snapshot that's taken first (default etcd-CLUSTER-TIME.db in the current directory)")
 	flags.BoolVar(&o.SkipSnapshot, "skip-snapshot", false, "don't take an etcd snapshot")
-	o.DrainFlags.AddTo(flags)
+	o.AddDrainFlags(flags)
 }
 
 // Complete reads the cluster file, adds an entry for the replacement, and chooses a name for the snapshot.

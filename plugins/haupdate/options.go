@@ -32,7 +32,7 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
-	o.AddTo(flags)
+	o.AddDrainFlags(flags)
 	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, which renews their certificates")
 }
 

@@ -61,7 +61,7 @@ systemctl restart haproxy`)
 	s.eject(0, first, "--yes", "--skip-snapshot")
 	s.checkServers(loadBalancer, second, third)
 	for _, name := range []string{second, third, "worker-1"} {
-		s.sh(name, "mv /root/*.conflist /etc/cni/net.d")
+		s.sh(name, "cp /root/*.conflist /etc/cni/net.d") // containerd only notices files that are written
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
 	other("ha-eject")

@@ -20,8 +20,8 @@ func NewDrainFlags() DrainFlags {
 	return DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}
 }
 
-// AddTo adds the flags to a command.
-func (o *DrainFlags) AddTo(flags *pflag.FlagSet) {
+// AddDrainFlags adds the flags to a command.
+func (o *DrainFlags) AddDrainFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.Drain.Force, "force", false, "continue even if there are pods that no Deployment, StatefulSet or similar would recreate")
 	flags.BoolVar(&o.SkipDrain, "skip-drain", false, "don't drain the Node")
 	flags.IntVar(&o.Drain.GracePeriod, "grace-period", o.Drain.GracePeriod,

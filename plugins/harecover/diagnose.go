@@ -191,7 +191,8 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) error {
 	return cli.Preflight(problems)
 }
 
-// checkLost tries again to connect to unreachable hosts, with more time. If one responds, it returns an error, because etcd may get its quorum back.
+// checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If one responds, it returns
+// an error, because etcd may get its quorum back.
 func (r *recovery) checkLost(ctx context.Context, connect machine.ConnectFunc) error {
 	if r.formed {
 		return nil

@@ -87,7 +87,7 @@ func (o *Options) forward() []string {
 
 // recover makes the control plane work again with one controller. It returns the controllers that can join it.
 func (o *Options) recover(ctx context.Context) (joining []string, err error) {
-	o.ConnectTimeout = 5 * time.Second // checkLost gives unreachable hosts more time
+	o.ConnectTimeout = 5 * time.Second
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
 		return nil, err
@@ -109,14 +109,12 @@ func (o *Options) recover(ctx context.Context) (joining []string, err error) {
 		return nil, err
 	}
 	connector := o.Connector(op.Settings.Report)
-	connector.Timeout = 0
+	connector.Timeout = time.Second
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
-		checked := make(chan error, 1)
-		go func() { checked <- r.checkLost(ctx, machine.ConnectBy(connector)) }() // while the user reads the questions
 		if err := op.Settings.Report.Prompt(func() error { return r.confirm(ctx, confirmer, o.PoweredOff) }); err != nil {
 			return err
 		}
-		return <-checked
+		return r.checkLost(ctx, machine.ConnectBy(connector))
 	}
 	err = op.Run(ctx, steps(op, r), confirm, func(out io.Writer, result step.Result) { o.summary(out, r, result) })
 	if err != nil || o.DryRun != "none" {

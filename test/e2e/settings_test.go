@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -65,4 +66,28 @@ systemctl restart haproxy`)
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
 	other("ha-eject")
+}
+
+// TestHostsBehindNAT lists the controllers by addresses that belong to a gateway. Their Nodes have other names than the hosts.
+func TestHostsBehindNAT(t *testing.T) {
+	const gateway = "worker-9"
+	s := newSite(t, guide[0], guide[1], loadBalancer, gateway)
+	file := clusterFile{members: controllerWorker(guide[:2]...)}
+	file.members[0].more, file.members[1].more = []string{"hostname: first"}, []string{"hostname: second"}
+	s.write(file)
+	s.sh(gateway, "sysctl -w net.ipv4.ip_forward=1 && iptables -t nat -A POSTROUTING -j MASQUERADE")
+	public := s.host(gateway).Address()
+	for _, name := range guide[:2] {
+		own := s.host(name).Address()
+		public = public.Next()
+		s.sh(gateway, fmt.Sprintf("ip addr add %[1]s dev eth0 && iptables -t nat -A PREROUTING -d %[1]s -j DNAT --to-destination %s", public, own))
+		s.editFile(fmt.Sprintf("address: %s,", own), fmt.Sprintf("address: %s, hostKey: ssh-ed25519 %s,", public, s.hostKey(name)))
+	}
+	s.mustInit()
+	s.checkServers(loadBalancer, guide[:2]...)
+	s.checkNodes("first", "second")
+	s.status(0, "-f", "cluster.yaml", "--wait=1m")
+	s.eject(0, public.String(), "--yes", "--skip-snapshot", "--allow-single")
+	s.checkServers(loadBalancer, guide[0])
+	s.checkNodes("first")
 }

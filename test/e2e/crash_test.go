@@ -23,6 +23,7 @@ func TestKilledAtAnyStepAndRunAgainCompletes(t *testing.T) {
 	r := s.killedEverywhere(haInit, []string{
 		"hooks-before", "prepare", "allow-haproxy", "add-external-address",
 		"repair-kubernetes-default", "clear-tokens", "repoint-workers", "retire-load-balancers",
+		"await-api", "await-workers", // the hosts become ready while earlier steps are interrupted
 	})
 	if r.code != 0 {
 		t.Fatal("ha-init failed")

@@ -68,6 +68,11 @@ func (s *site) underLoadAt(balancer string, act func()) apiload.Report {
 	act()
 	report := load.Stop()
 	s.t.Logf("load through the load balancer: %s", report)
+	if s.oldK0s() { // it closes the connection instead of ending the watch, and client-go handles both in the same way
+		report.Failures = slices.DeleteFunc(report.Failures, func(f apiload.Failure) bool {
+			return f.Kind == apiload.KindWatch && strings.Contains(f.Err.Error(), "server sent GOAWAY and closed")
+		})
+	}
 	if len(report.Failures) > 0 {
 		s.t.Errorf("%d requests failed", len(report.Failures))
 	}
@@ -188,7 +193,12 @@ func (s *site) ejectDownToOne(last, next string) {
 
 	s.restorePodNetwork(next)
 	s.refuses("use --allow-single", last, "--replace-with", s.target(next))
-	s.ejectUnderLoad(last, "--replace-with", s.target(next), "--skip-snapshot", "--allow-single")
+	args := []string{last, "--replace-with", s.target(next), "--skip-snapshot", "--allow-single"}
+	if s.oldK0s() { // etcd has no quorum until the second member has started
+		s.says(s.eject(0, append(args, "--yes")...), "the API pauses")
+	} else {
+		s.ejectUnderLoad(args...)
+	}
 	s.checkEjected(last, next)
 	s.checkClean(last)
 }

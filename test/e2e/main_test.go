@@ -6,9 +6,12 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"os/exec"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/test/lab/k0sbin"
 )
 
@@ -32,4 +35,11 @@ func TestMain(m *testing.M) {
 	}
 	fmt.Fprintf(os.Stderr, "k0s under test: %s (%s)\n", k0sExecutable, k0sKind)
 	os.Exit(m.Run())
+}
+
+// oldK0s reports whether the tests use a k0s before v1.36.1.
+func (s *site) oldK0s() bool {
+	version, err := exec.Command(k0sExecutable, "version").Output()
+	s.must(err)
+	return k0s.JoinsAsVoter(strings.TrimSpace(string(version)))
 }

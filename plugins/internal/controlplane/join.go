@@ -60,6 +60,9 @@ func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
 // soon as the previous one is a voter, before that one's API server is ready.
 func (cp *ControlPlane) join(ctx context.Context) error {
 	hosts := cp.joining(ctx)
+	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() && k0s.JoinsAsVoter(cp.Version()) {
+		cp.Report.Warn("with k0s before v1.36.1, the API pauses for a few seconds while the second controller joins")
+	}
 	token, err := cp.prepareJoin(ctx, hosts)
 	if err != nil {
 		return errors.Join(err, cp.withdrawToken(ctx, Machines(hosts), token))

@@ -62,5 +62,5 @@ func CheckUpgrade(from, to Version) error {
 // JoinsAsVoter reports whether this version of k0s adds new etcd members as voters instead of learners. If the version is invalid, it's false.
 func JoinsAsVoter(version string) bool {
 	v, err := ParseVersion(version)
-	return err == nil && v.Before(Version{Major: 1, Minor: 36, Patch: 1})
+	return err == nil && v.Before(Version{Major: 1, Minor: 35, Patch: 5})
 }

@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
@@ -68,7 +69,7 @@ func (s *site) underLoadAt(balancer string, act func()) apiload.Report {
 	act()
 	report := load.Stop()
 	s.t.Logf("load through the load balancer: %s", report)
-	if s.oldK0s() { // it closes the connection instead of ending the watch, and client-go handles both in the same way
+	if s.k0sVersion().Minor < 36 { // it closes the connection instead of ending the watch, and client-go handles both in the same way
 		report.Failures = slices.DeleteFunc(report.Failures, func(f apiload.Failure) bool {
 			return f.Kind == apiload.KindWatch && strings.Contains(f.Err.Error(), "server sent GOAWAY and closed")
 		})
@@ -194,7 +195,7 @@ func (s *site) ejectDownToOne(last, next string) {
 	s.restorePodNetwork(next)
 	s.refuses("use --allow-single", last, "--replace-with", s.target(next))
 	args := []string{last, "--replace-with", s.target(next), "--skip-snapshot", "--allow-single"}
-	if s.oldK0s() { // etcd has no quorum until the second member has started
+	if k0s.JoinsAsVoter(s.k0sVersion().String()) { // etcd has no quorum until the second member has started
 		s.says(s.eject(0, append(args, "--yes")...), "the API pauses")
 	} else {
 		s.ejectUnderLoad(args...)

@@ -37,9 +37,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// oldK0s reports whether the tests use a k0s before v1.36.1.
-func (s *site) oldK0s() bool {
-	version, err := exec.Command(k0sExecutable, "version").Output()
+// k0sVersion returns the version of k0s that the tests use.
+func (s *site) k0sVersion() k0s.Version {
+	text, err := exec.Command(k0sExecutable, "version").Output()
 	s.must(err)
-	return k0s.JoinsAsVoter(strings.TrimSpace(string(version)))
+	version, err := k0s.ParseVersion(strings.TrimSpace(string(text)))
+	s.must(err)
+	return version
 }

@@ -61,7 +61,7 @@ func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
 func (cp *ControlPlane) join(ctx context.Context) error {
 	hosts := cp.joining(ctx)
 	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() && k0s.JoinsAsVoter(cp.Version()) {
-		cp.Report.Warn("with k0s before v1.36.1, the API pauses for a few seconds while the second controller joins")
+		cp.Report.Warn("with k0s before v1.35.5, the API pauses for a few seconds while the second controller joins")
 	}
 	token, err := cp.prepareJoin(ctx, hosts)
 	if err != nil {
@@ -249,7 +249,7 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 // undoTimeout limits how long undoing a join may take. Without its etcd member, k0s takes half a minute to stop.
 const undoTimeout = 2 * time.Minute
 
-// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.36.1, k0s adds voters
+// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.35.5, k0s adds voters
 // instead of learners, and they count toward the quorum even if they never start. If the run was interrupted,
 // undoJoin does nothing, because the next run continues the join.
 func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {

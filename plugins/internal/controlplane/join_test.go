@@ -187,7 +187,7 @@ func TestInterruptedJoins(t *testing.T) {
 			[]etcd.Member{etcdtest.Learner(2, "", address)}, func(h *machinetest.Conn) { h.State.Services[k0s.ControllerService] = "active" },
 			"cp2 cp3", "1 removes idle 2", "stop k0scontroller",
 		},
-		"unstarted voter without data, added by k0s before v1.36.1": {
+		"unstarted voter without data, added by k0s before v1.35.5": {
 			[]etcd.Member{etcdtest.Member(2, "", address)}, func(h *machinetest.Conn) { h.State.Services[k0s.ControllerService] = "active" },
 			"cp2 cp3", "1 removes idle 2", "stop k0scontroller",
 		},

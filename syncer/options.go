@@ -21,7 +21,7 @@ const (
 	DefaultAPIPort        = 6443
 	DefaultAPIServerName  = "kubernetes"
 	DefaultResync         = 10 * time.Second
-	DefaultDebounce       = 20 * time.Millisecond
+	DefaultDebounce       = 5 * time.Millisecond
 )
 
 // Options are the syncer's settings, from its flags.

@@ -74,12 +74,12 @@ func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers
 		f.Presented = presented
 		var waiting []string
 		for _, c := range f.Controllers {
-			if len(c.Certificates) == 0 {
-				return fmt.Errorf("k0s doesn't respond on %s: see `journalctl -u k0scontroller` there", c.Name)
-			}
 			if ports := f.Missing(c); len(ports) > 0 {
 				cp.Report.Host(c.Name).Update("waiting for " + health.PortList(ports))
 				waiting = append(waiting, fmt.Sprintf("%s of %s", health.PortList(ports), c.Name))
+				if len(c.Certificates) == 0 {
+					waiting[len(waiting)-1] += " (k0s doesn't respond there: see `journalctl -u k0scontroller`)"
+				}
 				continue
 			}
 			cp.Report.Host(c.Name).Done("receives connections")

@@ -8,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"math/big"
 	"net"
 	"os"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
@@ -61,7 +63,7 @@ type world struct {
 func newWorld(t *testing.T, servers ...string) *world {
 	t.Helper()
 	w := &world{World: machinetest.New(t, clusterFile), servers: filepath.Join(t.TempDir(), "servers"), certificates: map[string]tls.Certificate{}}
-	w.Settings.Timeout = 10 * time.Second
+	w.Settings.Timeout = time.Minute
 	if err := os.Mkdir(w.servers, 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -136,6 +138,14 @@ func (w *world) target(i int) Target {
 	return Target{Name: m.Name(), Servers: []haproxy.BackendServer{{Name: m.Name(), Address: m.Address}}}
 }
 
+// onOutput is a writer that calls a function, like a user who reacts to a message.
+type onOutput func()
+
+func (f onOutput) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
+}
+
 func TestAdd(t *testing.T) {
 	for _, manual := range []bool{false, true} {
 		t.Run(fmt.Sprintf("manual %v", manual), func(t *testing.T) {
@@ -149,10 +159,11 @@ func TestAdd(t *testing.T) {
 				t.Fatalf("skipped: %s, %v", reason, err)
 			}
 			if manual {
-				time.AfterFunc(time.Second, func() {
+				user := onOutput(sync.OnceFunc(func() {
 					w.change(t, "add", "10.10.1.2")
 					w.change(t, "add", "10.10.2.2")
-				})
+				}))
+				w.Settings.Report = report.New(io.MultiWriter(w.Output, user), report.Options{Mode: report.ModePlain})
 			}
 			if err := s.Run(t.Context()); err != nil {
 				t.Fatal(err)

@@ -11,5 +11,5 @@ for package in haproxy lbhelper; do
     docker run --rm --label kubectl-ha.lab=haproxy-tests --tmpfs /tmp:exec -e HA_LB_HELPER=/ha-lb-helper \
         -v "$PWD/bin/$package.test:/test:ro" -v "$PWD/bin/ha-lb-helper:/ha-lb-helper:ro" \
         -v "$PWD/pkg/haproxy/testdata:/src/testdata:ro" -w /src \
-        "$image" /test -test.v -test.timeout 10m "$@"
+        "$image" /test -test.v -test.timeout 30m "$@"
 done

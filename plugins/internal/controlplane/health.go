@@ -104,7 +104,9 @@ func (cp *ControlPlane) Membership(ctx context.Context, s etcd.State, others []*
 	for _, m := range others {
 		membership.Hosts = append(membership.Hosts, health.ControllerState{Name: m.Name(), Address: m.Entry.Conn.Address(), OtherCluster: true})
 	}
-	listed := slices.Concat(cp.Controllers, cp.Unreachable)
+	listed := slices.DeleteFunc(slices.Concat(cp.Controllers, cp.Unreachable), func(m *Controller) bool {
+		return !slices.Contains(cp.File.Cluster.Hosts, m.Entry) // Poll has tried to connect to it
+	})
 	for _, member := range s.Members {
 		if !member.Idle() && !slices.ContainsFunc(listed, func(m *Controller) bool { return m.Runs(member) }) {
 			membership.Unlisted = append(membership.Unlisted, member)

@@ -13,6 +13,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Token is a join token. It's a secret, so it never appears in output or logs.
@@ -30,9 +32,14 @@ func (t Token) String() string { return "token " + t.id }
 // GoString does the same as String, for %#v.
 func (t Token) GoString() string { return t.String() }
 
-// CreateToken creates a join token for the role "controller" or "worker".
+// createdTokens returns the path of a file with the tokens that were created on this controller, one per line. Only root can read it.
+func (n *Instance) createdTokens() string { return path.Join(n.dataDir(), "kubectl-ha.tokens") }
+
+// CreateToken creates a join token for the role "controller" or "worker". The host keeps a copy, so that InvalidateTokens finds it even
+// if this process is killed.
 func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Duration) (Token, error) {
-	out, err := n.runIn(ctx, "token", "create", "--role", role, "--expiry", expiry.String())
+	create := shell.Join(n.inDataDir([]string{n.binary(), "token", "create", "--role", role, "--expiry", expiry.String()}))
+	out, err := n.Conn.Output(ctx, `token=$(`+create+`) && umask 077 && echo "$token" >>`+shell.Quote(n.createdTokens())+` && echo "$token"`, nil)
 	if err != nil {
 		return Token{}, fmt.Errorf("creating a %s token: %w", role, err)
 	}
@@ -43,12 +50,27 @@ func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Dur
 	return token, nil
 }
 
-// InvalidateToken deletes the token from the cluster. If the token has already expired, that's not an error.
-func (n *Instance) InvalidateToken(ctx context.Context, token Token) error {
-	if _, err := n.runIn(ctx, "token", "invalidate", token.id); err != nil && !strings.Contains(err.Error(), "not found") {
-		return fmt.Errorf("invalidating %s: %w", token, err)
+// InvalidateTokens deletes all tokens from the cluster that CreateToken has created on this host. If one has already expired, that's
+// not an error.
+func (n *Instance) InvalidateTokens(ctx context.Context) error {
+	list, err := n.Conn.ReadFile(ctx, n.createdTokens())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
 	}
-	return nil
+	if err != nil {
+		return fmt.Errorf("invalidating join tokens: %w", err)
+	}
+	for encoded := range strings.FieldsSeq(string(list)) {
+		token, err := parseToken(encoded)
+		if err != nil {
+			continue // the disk was full, so no host has received it
+		}
+		if _, err := n.runIn(ctx, "token", "invalidate", token.id); err != nil && !strings.Contains(err.Error(), "not found") {
+			return fmt.Errorf("invalidating %s: %w", token, err)
+		}
+	}
+	_, err = n.Conn.Output(ctx, "rm -f "+shell.Quote(n.createdTokens()), nil)
+	return err
 }
 
 // WriteToken writes the token to the host. Only root can read it.
@@ -69,16 +91,18 @@ func (n *Instance) WriteToken(ctx context.Context, token Token) error {
 // has joined, k0s ignores its content.
 const UsedTokenNote = "# the join token was used and removed\n"
 
-// HasToken reports whether the host still has a token from WriteToken.
+// HasToken reports whether the host still has a token from CreateToken or WriteToken.
 func (n *Instance) HasToken(ctx context.Context) (bool, error) {
-	data, err := n.Conn.ReadFile(ctx, TokenPath)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+	for _, file := range []string{TokenPath, n.createdTokens()} {
+		data, err := n.Conn.ReadFile(ctx, file)
+		if err == nil && string(data) != UsedTokenNote {
+			return true, nil
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return false, fmt.Errorf("looking for a join token: %w", err)
+		}
 	}
-	if err != nil {
-		return false, fmt.Errorf("looking for a join token: %w", err)
-	}
-	return string(data) != UsedTokenNote, nil
+	return false, nil
 }
 
 // ClearToken overwrites the token on the host, if there's one.

@@ -116,11 +116,13 @@ func TestPrintingNeverShowsToken(t *testing.T) {
 func TestTokenIsNeverInCommandLine(t *testing.T) {
 	encoded := packed(t, joinKubeconfig("abc123."+bearerSecret))
 	const (
-		create     = "/usr/local/bin/k0s token create --role controller --expiry 15m0s --data-dir /data"
+		create = `token=$(/usr/local/bin/k0s token create --role controller --expiry 15m0s --data-dir /data) && umask 077 && ` +
+			`echo "$token" >>'/data/kubectl-ha.tokens' && echo "$token"`
+		forget     = "rm -f '/data/kubectl-ha.tokens'"
 		invalidate = "/usr/local/bin/k0s token invalidate abc123 --data-dir /data"
 		makeDir    = "mkdir -p /etc/k0s"
 	)
-	m := newMachine(t, map[string]answer{create: {output: encoded + "\n"}, invalidate: {}, makeDir: {}})
+	m := newMachine(t, map[string]answer{create: {output: encoded + "\n"}, invalidate: {}, forget: {}, makeDir: {}})
 	node := &Instance{Conn: m, DataDir: "/data"}
 	token, err := node.CreateToken(t.Context(), "controller", 15*time.Minute)
 	if err != nil {
@@ -135,7 +137,8 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 	if got, want := m.files[TokenPath], (file{encoded + "\n", 0o600}); got != want {
 		t.Errorf("got token file %+v", got)
 	}
-	if err := node.InvalidateToken(t.Context(), token); err != nil {
+	m.files[node.createdTokens()] = file{encoded + "\n" + encoded[:20], 0o600}
+	if err := node.InvalidateTokens(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if err := node.ClearToken(t.Context()); err != nil {
@@ -145,15 +148,16 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 	if got := m.files[TokenPath]; got.data == "" || strings.Contains(got.data, encoded) || got.mode != 0o600 {
 		t.Errorf("got token file %+v", got)
 	}
-	m.expect(create, makeDir, invalidate)
+	m.expect(create, makeDir, invalidate, forget)
 
 	t.Run("errors", func(t *testing.T) {
-		m := newMachine(t, map[string]answer{create: {output: "!" + encoded}, invalidate: {err: errBroken}, makeDir: {err: errBroken}})
+		m := newMachine(t, map[string]answer{create: {output: "!" + encoded}, invalidate: {err: errBroken}, forget: {}, makeDir: {err: errBroken}})
 		node := &Instance{Conn: m, DataDir: "/data"}
 		if _, err := node.CreateToken(t.Context(), "controller", 15*time.Minute); err == nil || strings.Contains(err.Error(), encoded) {
 			t.Errorf("got %v", err)
 		}
-		if err := node.InvalidateToken(t.Context(), token); !errors.Is(err, errBroken) ||
+		m.files[node.createdTokens()] = file{encoded, 0o600}
+		if err := node.InvalidateTokens(t.Context()); !errors.Is(err, errBroken) ||
 			err.Error() != "invalidating token abc123: broken" {
 			t.Errorf("got %v", err)
 		}
@@ -161,7 +165,7 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		m.answers[invalidate] = answer{err: errors.New(`secrets "bootstrap-token-abc123" not found`)}
-		if err := node.InvalidateToken(t.Context(), token); err != nil {
+		if err := node.InvalidateTokens(t.Context()); err != nil {
 			t.Errorf("got %v for an expired token", err)
 		}
 		if err := node.WriteToken(t.Context(), Token{}); err == nil {

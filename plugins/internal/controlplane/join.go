@@ -118,13 +118,13 @@ func (cp *ControlPlane) WithToken(ctx context.Context, role string, hosts []*mac
 	return errors.Join(use(*token), cp.withdrawToken(ctx, hosts, token))
 }
 
-// withdrawToken invalidates the token and overwrites its copies on the hosts. If the run was interrupted, it leaves the token to
-// expire, because the next run may continue a join that needs it.
+// withdrawToken invalidates the token and overwrites its copies on the hosts. If the run was interrupted, it leaves that to
+// the next run, which may continue a join that needs it.
 func (cp *ControlPlane) withdrawToken(ctx context.Context, hosts []*machine.Machine, token *k0s.Token) error {
 	if token == nil || ctx.Err() != nil {
 		return nil
 	}
-	err := cp.Seed.At(cp.Seed.K0s.InvalidateToken(ctx, *token))
+	err := cp.Seed.At(cp.Seed.K0s.InvalidateTokens(ctx))
 	return errors.Join(err, cp.EachHost(ctx, hosts, func(ctx context.Context, m *machine.Machine) error {
 		return m.K0s.ClearToken(ctx)
 	}))

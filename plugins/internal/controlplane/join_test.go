@@ -37,7 +37,7 @@ func joinWorld(t *testing.T, members ...etcd.Member) (*machinetest.World, *Contr
 	status := w.Hosts["10.10.0.2"].Answer
 	w.Hosts["10.10.0.2"].Answer = func(command string) (string, error) {
 		if strings.Contains(command, " token create ") {
-			return encodedToken(t), nil
+			return encodedToken(t), w.Hosts["10.10.0.2"].WriteFile(t.Context(), "/var/lib/k0s/kubectl-ha.tokens", []byte(encodedToken(t)), 0o600)
 		}
 		return status(command)
 	}

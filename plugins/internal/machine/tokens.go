@@ -2,12 +2,13 @@ package machine
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// ClearTokens overwrites join tokens that an interrupted run left on hosts.
+// ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.
 func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
 	withToken := func(ctx context.Context, f func(*Machine) error) error {
 		return s.EachHost(ctx, hosts, func(ctx context.Context, m *Machine) error {
@@ -28,7 +29,7 @@ func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
 			return "there are none", nil
 		},
 		Run: func(ctx context.Context) error {
-			return withToken(ctx, func(m *Machine) error { return m.K0s.ClearToken(ctx) })
+			return withToken(ctx, func(m *Machine) error { return errors.Join(m.K0s.InvalidateTokens(ctx), m.K0s.ClearToken(ctx)) })
 		},
 	}
 }

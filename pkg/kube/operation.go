@@ -127,17 +127,48 @@ func (l failFastLock) check(err error) error {
 	return err
 }
 
-// CheckOperation returns an OperationHeldError if LockOperation would. It doesn't take the Lease.
-func (c *Cluster) CheckOperation(ctx context.Context, abandoned func(holder string) bool) error {
+// operationLease returns the Lease, or an empty one if no command has ever held it.
+func (c *Cluster) operationLease(ctx context.Context) (*coordinationv1.Lease, error) {
 	lease, err := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem).Get(ctx, OperationLease, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return nil
+		return &coordinationv1.Lease{}, nil
 	}
 	if err != nil {
-		return fmt.Errorf("checking the lock on the control plane: %w", err)
+		return nil, fmt.Errorf("checking the lock on the control plane: %w", err)
+	}
+	return lease, nil
+}
+
+// CheckOperation returns an OperationHeldError if LockOperation would. It doesn't take the Lease.
+func (c *Cluster) CheckOperation(ctx context.Context, abandoned func(holder string) bool) error {
+	lease, err := c.operationLease(ctx)
+	if err != nil {
+		return err
 	}
 	if held := heldBy(lease, abandoned, time.Now()); held != nil {
 		return held
+	}
+	return nil
+}
+
+// OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have changed since
+// they were checked.
+type OutdatedError struct{}
+
+func (*OutdatedError) Error() string {
+	return "another command has changed the control plane in the meantime: run the same command again"
+}
+
+// CheckNoOperationSince returns an OutdatedError if another command has released the Lease since the given time. It ignores times in the
+// future, so that a wrong clock on the other machine can't block commands.
+func (c *Cluster) CheckNoOperationSince(ctx context.Context, since time.Time) error {
+	lease, err := c.operationLease(ctx)
+	if err != nil {
+		return err
+	}
+	holder, changed := lease.Spec.HolderIdentity, lease.Spec.RenewTime
+	if (holder == nil || *holder == "") && changed != nil && changed.After(since) && !changed.After(time.Now()) {
+		return &OutdatedError{}
 	}
 	return nil
 }
@@ -158,13 +189,9 @@ func heldBy(lease *coordinationv1.Lease, abandoned func(holder string) bool, now
 
 // clearOperation returns an error if another command holds the Lease. If its holder no longer exists, it releases the Lease.
 func (c *Cluster) clearOperation(ctx context.Context, abandoned func(holder string) bool) error {
-	leases := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem)
-	lease, err := leases.Get(ctx, OperationLease, metav1.GetOptions{})
-	if apierrors.IsNotFound(err) {
-		return nil
-	}
+	lease, err := c.operationLease(ctx)
 	if err != nil {
-		return fmt.Errorf("locking the control plane: %w", err)
+		return err
 	}
 	if held := heldBy(lease, abandoned, time.Now()); held != nil {
 		return held
@@ -173,6 +200,7 @@ func (c *Cluster) clearOperation(ctx context.Context, abandoned func(holder stri
 		return nil
 	}
 	lease.Spec.HolderIdentity = new(string)
+	leases := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem)
 	if _, err := leases.Update(ctx, lease, metav1.UpdateOptions{}); err != nil { // a conflict means that another command was faster
 		return fmt.Errorf("locking the control plane: %w", err)
 	}

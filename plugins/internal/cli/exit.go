@@ -71,7 +71,7 @@ func ExitCode(err error) int {
 // temporary reports whether all causes of an error may disappear by themselves.
 func temporary(err error) bool {
 	switch e := err.(type) { //nolint:errorlint // it looks at every error in the tree
-	case *host.UnreachableError, *host.LockedError, *kube.OperationHeldError:
+	case *host.UnreachableError, *host.LockedError, *kube.OperationHeldError, *kube.OutdatedError:
 		return true
 	case interface{ Unwrap() error }:
 		return temporary(e.Unwrap())

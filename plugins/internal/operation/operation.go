@@ -253,6 +253,9 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := k.CheckNoOperationSince(ctx, op.began); err != nil {
+		return nil, nil, cli.Refuse("%w", err)
+	}
 	locked, release, err = k.LockOperation(ctx, cli.Holder(op.command), cli.Abandoned)
 	var held *kube.OperationHeldError
 	if errors.As(err, &held) || errors.Is(err, kube.ErrAlarm) {

@@ -161,7 +161,15 @@ func (l *loop) next(ctx context.Context) bool {
 		return true
 	}
 	end := l.liveness.begin(b.Address, start)
-	o := l.syncOnce(ctx, b, controllers)
+	var o outcome
+	if report, err := l.readState(ctx, b); err != nil {
+		o = b.outcomeOf(err, nil)
+	} else {
+		if latest, known := l.controllers(); known { // they can change while the load balancer responds
+			controllers = latest
+		}
+		o = l.syncOnce(ctx, b, report, controllers)
+	}
 	end()
 	if ctx.Err() != nil {
 		return true // interrupted; the next leader finishes the work
@@ -190,16 +198,10 @@ func (l *loop) reschedule(key string, o outcome) {
 	l.queue.AddAfter(key, wait-time.Duration(rand.Int64N(int64(wait/10)+1)))
 }
 
-// syncOnce updates one HAProxy. This is the whole algorithm.
-func (l *loop) syncOnce(ctx context.Context, b *balancer, controllers []Controller) outcome {
+// syncOnce updates one HAProxy, which has reported its state. This is the whole algorithm.
+func (l *loop) syncOnce(ctx context.Context, b *balancer, report *wire.Report, controllers []Controller) outcome {
 	ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 	defer cancel()
-
-	// Read its state.
-	report, err := l.readState(ctx, b)
-	if err != nil {
-		return b.outcomeOf(err, nil)
-	}
 	o := outcome{report: report}
 
 	// Find new controllers that the policy allows and whose API server is ready.

@@ -474,3 +474,24 @@ func TestLoopClassifiesHelperErrors(t *testing.T) {
 		})
 	}
 }
+
+func TestSyncUsesControllersThatChangedWhileItConnected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fakeHAProxy{states: map[int]string{1: "up", 2: "up"}}
+		w := newWorld(t, []int{1, 2}, f)
+		synctest.Wait()
+		f.change(func() { f.hang = true })
+		w.wake()
+		time.Sleep(time.Second)
+		f.change(func() { f.hang, f.states[3] = false, "up" }) // ha-join adds a controller
+		w.mu.Lock()
+		w.members = members(1, 2, 3)
+		w.mu.Unlock()
+		time.Sleep(stateTimeout)
+		f.change(func() {
+			if len(f.changes) > 0 {
+				t.Errorf("the new controller was removed: %v", f.states)
+			}
+		})
+	})
+}

@@ -28,11 +28,16 @@ func (b *Balancer) locate(ctx context.Context) error {
 		return nil
 	}
 	name := shell.Quote(b.spec.ConfigPath)
-	out, err := b.machine.Output(ctx, "readlink -f -- "+name+" || echo "+name+`
-unit=$(systemctl show -p ExecStart -p Environment -p EnvironmentFiles -- `+shell.Quote(b.options.Unit)+` 2>/dev/null) || exit 0
+	// The syncer waits for this before each change, so the script starts few processes.
+	out, err := b.machine.Output(ctx, "readlink -f -- "+name+" || echo "+name+` &
+unit=$(systemctl show -p ExecStart -p Environment -p EnvironmentFiles -- `+shell.Quote(b.options.Unit)+` 2>/dev/null) || unit=
+wait
 printf '%s\n' "$unit"
-printf '%s\n' "$unit" | sed -n 's/^EnvironmentFiles\{0,1\}=\(.*\) (ignore_errors=.*)$/\1/p' |
-while IFS= read -r file; do cat -- "$file"; echo; done 2>/dev/null`, nil)
+printf '%s\n' "$unit" | while IFS='=' read -r key value; do
+case $key in EnvironmentFile*)
+while IFS= read -r line || [ -n "$line" ]; do printf '%s\n' "$line"; done <"${value% (ignore_errors=*}" || true
+esac
+done 2>/dev/null`, nil)
 	if err != nil {
 		return fmt.Errorf("resolving %s: %w", b.spec.ConfigPath, err)
 	}

@@ -71,17 +71,7 @@ func checkReplacement(ctx context.Context, op *operation.Operation, r removalOpt
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return l, cli.Preflight(distinct(problems))
-}
-
-// distinct removes duplicate problems.
-func distinct(problems []error) []error {
-	found := map[string]bool{}
-	return slices.DeleteFunc(problems, func(err error) bool {
-		before := found[err.Error()]
-		found[err.Error()] = true
-		return before
-	})
+	return l, cli.Preflight(problems)
 }
 
 // checkPair returns an error if both controllers are the same host or have the same name. With the same name, their objects in

@@ -77,7 +77,10 @@ func temporary(err error) bool {
 		return temporary(e.Unwrap())
 	case interface{ Unwrap() []error }:
 		causes := e.Unwrap()
+		if slices.Contains(causes, host.ErrDisconnected) { // the other one says why
+			return true
+		}
 		return len(causes) > 0 && !slices.ContainsFunc(causes, func(err error) bool { return !temporary(err) })
 	}
-	return false
+	return errors.Is(err, host.ErrDisconnected)
 }

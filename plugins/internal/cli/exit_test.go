@@ -25,6 +25,7 @@ func TestExitCode(t *testing.T) {
 		"refused":                          {Refuse("no quorum"), 3},
 		"refused, wrapped":                 {fmt.Errorf("x: %w", Refuse("no quorum")), 3},
 		"refused, because a host is down":  {Refuse("x: %w", &host.UnreachableError{Err: errors.New("no route")}), 4},
+		"refused, after a lost connection": {Refuse("%w: %w", host.ErrDisconnected, errors.New("timeout")), 4},
 		"refused, because others are busy": {Refuse("%w", errors.Join(&host.LockedError{}, &kube.OperationHeldError{})), 4},
 		"refused, for several reasons":     {Refuse("%w", errors.Join(&host.LockedError{}, errors.New("no quorum"))), 3},
 		"refused, among others":            {errors.Join(errors.New("broken"), Refuse("no quorum")), 3},

@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -14,7 +15,17 @@ func Preflight(problems []error) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	return &RefusedError{Err: preflightError(problems)}
+	return &RefusedError{Err: preflightError(distinct(problems))}
+}
+
+// distinct removes duplicate problems.
+func distinct(problems []error) []error {
+	found := map[string]bool{}
+	return slices.DeleteFunc(slices.Clone(problems), func(err error) bool {
+		before := found[err.Error()]
+		found[err.Error()] = true
+		return before
+	})
 }
 
 type preflightError []error

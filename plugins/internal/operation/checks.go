@@ -227,6 +227,9 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 		if machine.ConnectionRefused(err) {
 			return nil
 		}
+		if errors.Is(err, host.ErrDisconnected) {
+			return fmt.Errorf("%s: %w", r.from.Name(), host.ErrDisconnected)
+		}
 		if r.guess != "" {
 			return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, or allow that in the "+
 				"firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)

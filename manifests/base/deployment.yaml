@@ -72,7 +72,7 @@ spec:
             periodSeconds: 10
           readinessProbe:
             httpGet: {path: /readyz, port: http}
-            periodSeconds: 5
+            periodSeconds: 2
           resources:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {memory: 64Mi}

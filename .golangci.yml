@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [e2e, haproxy, browser, alerts, krew, bench]
+  build-tags: [e2e, haproxy, browser, alerts, krew, bench, endurance]
 linters:
   default: standard
   enable:

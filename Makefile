@@ -86,6 +86,11 @@ e2e: build ## Run the end-to-end tests, except the slow ones (K0S_BINARY=/path/t
 torture: ## Run the slow end-to-end tests
 	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(TORTURE)'"
 
+.PHONY: endurance
+endurance: build ## Run random commands and faults until a rule breaks (DURATION=2h; SEED=N repeats a run)
+	$(GO) build -o $(BIN)/ ./test/lab/delay
+	$(GO) test -tags e2e,endurance -count=1 -timeout 0 -v -run TestEndurance ./test/e2e/ -seed $(or $(SEED),0) -duration $(or $(DURATION),2h)
+
 .PHONY: fuzz
 fuzz: ## Run each fuzz test for 30 seconds
 	./test/fuzz.sh

@@ -135,7 +135,7 @@ func (l *Load) watch(ctx context.Context, c *client) {
 		if ctx.Err() != nil {
 			return
 		}
-		if errors.Is(err, io.EOF) {
+		if err == io.EOF { //nolint:errorlint // a wrapped one means that the watch couldn't be opened
 			err = nil
 		}
 		if later := (*retryLater)(nil); errors.As(err, &later) && later.after <= l.cfg.Timeout {

@@ -52,6 +52,7 @@ func (j *journal) tell(times int) {
 
 // Report is the result of a load.
 type Report struct {
+	Start      time.Time
 	Took       time.Duration
 	Requests   int // without watches
 	Watches    int // that have ended, so without those that were open when the load was stopped
@@ -72,7 +73,7 @@ type Failure struct {
 func (j *journal) report(end time.Time) Report {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	r := Report{Took: end.Sub(j.start), Told: j.told}
+	r := Report{Start: j.start, Took: end.Sub(j.start), Told: j.told}
 	var successes []time.Time
 	var latencies []time.Duration
 	for _, e := range j.entries {

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
@@ -288,6 +289,13 @@ func (s *site) joinThroughFaults() {
 	s.checkNoToken("cp5")
 }
 
+// lightLoad returns the load for five controllers, which leave little CPU time on a small machine.
+func lightLoad(api *rest.Config) apiload.Config {
+	load := apiload.Defaults(api)
+	load.NewConnections, load.FarConnections, load.ClientRate = 10, 5, 4
+	return load
+}
+
 // ejectTheDead kills two of the five controllers, and removes one of them under load. Of the other one, it leaves only the etcd
 // member, and then removes that.
 func (s *site) ejectTheDead() {
@@ -296,9 +304,7 @@ func (s *site) ejectTheDead() {
 		s.t.Fatal(err)
 	}
 	start := time.Now()
-	few := apiload.Defaults(config) // five controllers leave little CPU time on a small machine
-	few.NewConnections, few.FarConnections, few.ClientRate = 10, 5, 4
-	load, err := apiload.Start(s.t.Context(), few)
+	load, err := apiload.Start(s.t.Context(), lightLoad(config))
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -65,26 +65,7 @@ func (s *site) text(f clusterFile) string {
 	line("spec:")
 	line("  hosts:")
 	for _, m := range f.members {
-		user := cmp.Or(m.user, "root")
-		line("    - role: %s", m.role)
-		if m.alias {
-			line("      openSSH: {address: %s, configPath: %s}", m.name, s.SSHConfig())
-		} else {
-			line("      ssh: {address: %s, user: %s, keyPath: %s}", s.host(m.name).Address(), user, cmp.Or(m.key, s.KeyPath()))
-		}
-		if m.role == "controller+worker" {
-			line("      noTaints: true")
-		}
-		if !f.noK0s {
-			line("      uploadBinary: true")
-			line("      k0sBinaryPath: %s", k0sExecutable)
-		}
-		if flags := installFlags(m); len(flags) > 0 {
-			line(`      installFlags: ["%s"]`, strings.Join(flags, `", "`))
-		}
-		for _, more := range m.more {
-			line("      %s", more)
-		}
+		b.WriteString(s.entry(m, !f.noK0s))
 	}
 	line("  k0s:")
 	line("    config:")
@@ -104,6 +85,33 @@ func (s *site) text(f clusterFile) string {
 	}
 	for _, more := range f.more {
 		line("  %s", more)
+	}
+	return b.String()
+}
+
+// entry returns the lines of a host in the cluster file.
+func (s *site) entry(m member, upload bool) string {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+	user := cmp.Or(m.user, "root")
+	line("    - role: %s", m.role)
+	if m.alias {
+		line("      openSSH: {address: %s, configPath: %s}", m.name, s.SSHConfig())
+	} else {
+		line("      ssh: {address: %s, user: %s, keyPath: %s}", s.host(m.name).Address(), user, cmp.Or(m.key, s.KeyPath()))
+	}
+	if m.role == "controller+worker" {
+		line("      noTaints: true")
+	}
+	if upload {
+		line("      uploadBinary: true")
+		line("      k0sBinaryPath: %s", k0sExecutable)
+	}
+	if flags := installFlags(m); len(flags) > 0 {
+		line(`      installFlags: ["%s"]`, strings.Join(flags, `", "`))
+	}
+	for _, more := range m.more {
+		line("      %s", more)
 	}
 	return b.String()
 }

@@ -1,0 +1,134 @@
+//go:build e2e && endurance
+
+package e2e
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/test/lab"
+)
+
+// fault is something that goes wrong during an operation. It either disturbs the command, or breaks a host.
+type fault struct {
+	name string
+	// disturb runs the command, and returns its results.
+	disturb func(r *round, c command) []result
+
+	on         []string // the hosts that can break
+	begin, end action   // without end, the host recovers by itself
+	harmless   bool     // clients and ha-status needn't notice it
+}
+
+type action func(*lab.Host, context.Context) error
+
+var anyHost = slices.Concat(candidates, balancers)
+
+var faults = []fault{
+	{name: "no fault", disturb: func(*round, command) []result { return nil }},
+	{name: "killed", disturb: killed(1)},
+	{name: "killed twice", disturb: killed(2)},
+	{name: "killed five times", disturb: killed(5)},
+	{name: "two commands", disturb: (*round).race},
+	{name: "power loss", on: anyHost, begin: (*lab.Host).Kill, end: (*lab.Host).Start},
+	{name: "freeze", on: anyHost, begin: (*lab.Host).Freeze, end: (*lab.Host).Thaw},
+	{name: "disconnected", on: anyHost, begin: func(h *lab.Host, ctx context.Context) error { return h.Cut(ctx) }, end: (*lab.Host).Heal},
+	{name: "reboot", on: anyHost, begin: (*lab.Host).Reboot},
+	{name: "full disk", on: anyHost, begin: script(fillDisk), end: script(freeDisk), harmless: true},
+	{name: "wrong clock", on: anyHost, begin: clock(time.Hour), end: clock(0), harmless: true},
+	{name: "HAProxy restarts", on: balancers, begin: script("systemctl restart haproxy")},
+	{name: "keepalived restarts", on: balancers, begin: script("systemctl restart keepalived")},
+	{name: "k0s restarts", on: candidates, begin: script("systemctl try-restart k0scontroller || true")}, // the command may stop it meanwhile
+}
+
+// The hosts share a disk. So these scripts move only the configuration of HAProxy or k0s to a file system that's full, and back.
+const (
+	configFolder = `set -e; d=/etc/haproxy; test -d $d || d=/etc/k0s; mkdir -p $d /run/full /run/kubectl-ha; exec 9>>` + haproxy.ChangeLock + `; flock 9; `
+	fillDisk     = configFolder + `mount -t tmpfs -o size=1m full /run/full; cp -a $d /run/full/config; cat /dev/zero >/run/full/zero || true; mount --bind /run/full/config $d`
+	freeDisk     = configFolder + `umount -l $d; cp -a /run/full/config/. $d; cd $d; for f in *; do test -e /run/full/config/$f || rm -rf $f; done; umount -l /run/full`
+)
+
+func script(text string) action {
+	return func(h *lab.Host, ctx context.Context) error {
+		_, err := h.Exec(ctx, text, nil)
+		return err
+	}
+}
+
+func clock(offset time.Duration) action {
+	return func(h *lab.Host, ctx context.Context) error { return h.ShiftClock(ctx, offset) }
+}
+
+// killed kills the command at a random moment, and runs it again at once.
+func killed(times int) func(*round, command) []result {
+	return func(r *round, c command) (runs []result) {
+		for len(runs) < times && !slices.ContainsFunc(runs, completed) {
+			ctx, cancel := context.WithTimeout(r.t.Context(), 2*r.moment(c)/time.Duration(times+1))
+			run := r.execute(ctx, c)
+			cancel()
+			if runs = append(runs, run); run.code > 0 && !completed(run) {
+				r.t.Fatal("broken rule: an interrupted command succeeds when it's run again")
+			}
+		}
+		return runs
+	}
+}
+
+// race starts a second command while the first one runs. Either may fail, but they must not harm each other.
+func (r *round) race(c command) []result {
+	rival := pick(r.random, []command{c, {plugin: haInit, args: []string{"--timeout=30s"}}, {plugin: etcdMembers, args: []string{"defrag", "--yes"}}})
+	after := pick(r.random, []time.Duration{0, r.moment(c)})
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() {
+		time.Sleep(after)
+		r.execute(r.t.Context(), rival)
+	})
+	return []result{r.execute(r.t.Context(), c)}
+}
+
+// breakHost runs the command, and breaks a host for a while. If etcd tolerates that in addition to the command, it happens at a random
+// moment. Otherwise, it happens first, and the command has to notice it.
+func (r *round) breakHost(f fault, c command) ([]result, []outage) {
+	h := r.host(pick(r.random, without(f.on, without(candidates, slices.Concat(r.members, c.joining)...)...)))
+	after, lasts := r.moment(c), time.Duration(5+r.random.IntN(20))*time.Second
+	needed := slices.Contains(r.members, h.Name()) && !f.harmless && (len(r.members)-1)/2 <= c.stops
+	first := needed || r.random.IntN(4) == 0
+
+	var run result
+	var running sync.WaitGroup
+	defer running.Wait()
+	start := sync.OnceFunc(func() { running.Go(func() { run = r.execute(r.t.Context(), c) }) })
+	if !first {
+		start()
+		time.Sleep(after)
+	}
+	began := time.Now()
+	r.t.Logf("%s %s: %s", began.Format(time.TimeOnly), h.Name(), f.name)
+	r.must(f.begin(h, r.t.Context()))
+	if first && f.end != nil && !f.harmless && !slices.Contains(c.joining, h.Name()) {
+		r.expectProblem(h.Name())
+	}
+	start()
+	outages := []outage{{began, controllerCost}}
+	if slices.Contains(balancers, h.Name()) { // when it returns, the address can move back
+		outages = []outage{{began, balancerCost}, {time.Now().Add(lasts), balancerCost}}
+	}
+	if f.end != nil {
+		time.Sleep(lasts)
+		r.must(f.end(h, r.t.Context()))
+	}
+	ended := time.Now()
+	r.t.Logf("%s %s: the fault has ended", ended.Format(time.TimeOnly), h.Name())
+	running.Wait()
+	if !completed(run) { // like an administrator, give the host time before the next run
+		time.Sleep(time.Until(ended.Add(recoveryTime)))
+	}
+	if f.harmless {
+		outages = nil
+	}
+	return []result{run}, outages
+}

@@ -1,0 +1,160 @@
+//go:build e2e && endurance
+
+package e2e
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+)
+
+var (
+	seed     = flag.Uint64("seed", 0, "seed of the endurance test; 0 chooses one")
+	duration = flag.Duration("duration", time.Hour, "how long the endurance test starts new rounds")
+)
+
+var (
+	candidates = append(slices.Clone(guide), "cp4", "cp5") // the hosts that can be controllers
+	balancers  = []string{loadBalancer, secondBalancer}
+)
+
+// TestEndurance runs rounds until a rule breaks. Each round combines a random operation with a random fault, while clients use the API.
+// See docs/contributing/testing.md.
+func TestEndurance(t *testing.T) {
+	seed := cmp.Or(*seed, 1+rand.Uint64N(1e6))
+	t.Logf("to repeat this run: make endurance SEED=%d", seed)
+	s := newSite(t, "guide", "cp4", "cp5", secondBalancer)
+	s.write(clusterFile{members: controllerWorker(guide...), balancers: balancers, address: s.virtualAddress(), more: []string{s.askForSyncer("")}})
+	s.editFile("api: {", "api: {extraArgs: {event-ttl: 1h}, ")
+	s.mustInit()
+	s.checkUpdated()
+	simulated := s.simulated()
+	if simulated { // otherwise, the syncer's pods are running
+		s.syncerKey()
+		(&syncerRig{site: s, whole: s, folder: s.serviceAccount()}).start("one")
+	}
+
+	members, written, start := guide, &ledger{}, time.Now()
+	for number := uint64(1); time.Since(start) < *duration && !t.Failed(); number++ {
+		random := rand.New(rand.NewPCG(seed, number))
+		op, f := choose(random, len(members))
+		t.Run(fmt.Sprintf("%d %s, %s", number, op.name, f.name), func(t *testing.T) {
+			r := &round{site: s.in(t), random: random, number: number, members: members, written: written}
+			if simulated {
+				r.serviceAccount() // its token expires after an hour
+			}
+			members = r.play(op, f)
+		})
+	}
+	t.Logf("seed %d ran for %s", seed, time.Since(start).Round(time.Second))
+}
+
+// choose returns an operation that's possible with this many controllers, and a fault that it's ready for.
+func choose(random *rand.Rand, controllers int) (operation, fault) {
+	for {
+		op, f := pick(random, operations), pick(random, faults)
+		if op.from <= controllers && controllers <= op.to && (op.notWithHostFaults == "" || f.on == nil) {
+			return op, f
+		}
+	}
+}
+
+func pick[T any](random *rand.Rand, list []T) T { return list[random.IntN(len(list))] }
+
+func without(list []string, names ...string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(names, name) })
+}
+
+// round is one operation with one fault. Its choices only depend on the seed, not on what the hosts do.
+type round struct {
+	*site
+	random  *rand.Rand
+	number  uint64
+	members []string // the controllers before the operation
+	written *ledger
+}
+
+// play runs the operation with the fault, and checks the rules. It returns the controllers that the cluster has then.
+func (r *round) play(op operation, f fault) []string {
+	if r.random.IntN(2) == 0 {
+		r.delay(time.Duration(5+r.random.IntN(46)) * time.Millisecond)
+	}
+	stopClients := r.startClients()
+	c := op.prepare(r)
+	seen := observation{members: append(without(r.members, c.leaving...), c.joining...), outages: c.outages}
+	if f.on == nil {
+		seen.runs = f.disturb(r, c)
+	} else {
+		seen.runs, seen.outages = r.breakHost(f, c)
+	}
+	if !slices.ContainsFunc(seen.runs, completed) {
+		seen.runs = append(seen.runs, r.execute(r.t.Context(), c))
+	}
+	if c.plugin == haRecover { // it leaves the lost hosts in the file, because they're usually reinstalled
+		for _, name := range c.leaving {
+			_, err := config.RemoveHost(r.path("cluster.yaml"), r.ssh("root", name))
+			r.must(err)
+		}
+	}
+	seen.status = r.awaitStatus(nil)
+	seen.load, seen.pauses = stopClients()
+	r.t.Logf("controllers: %s; %s", seen.members, seen.load)
+
+	for _, rule := range rules {
+		if err := rule.check(r, seen); err != nil {
+			r.t.Errorf("broken rule: %s: %v", rule.name, err)
+		}
+	}
+	if !r.t.Failed() && len(c.leaving) > 0 {
+		r.replace(c.leaving...) // so that they can join again
+	}
+	return seen.members
+}
+
+// execute runs a command with the cluster file. When ctx ends, it kills the command.
+func (r *round) execute(ctx context.Context, c command) result {
+	start := time.Now()
+	result := r.run(ctx, c.plugin, slices.Concat(c.args, []string{"-f", "cluster.yaml"})...)
+	r.t.Logf("%s %s %s: exit code %d after %s\n%s%s", start.Format(time.TimeOnly), filepath.Base(c.plugin), strings.Join(c.args, " "),
+		result.code, result.took.Round(time.Millisecond), result.stderr, result.stdout)
+	return result
+}
+
+// completed reports whether a run has left nothing to do. If ha-eject is killed after its last change, the next run no longer finds the host.
+func completed(run result) bool {
+	return run.code == 0 || strings.Contains(run.stderr, "may have been removed already")
+}
+
+// moment returns a random duration that's shorter than the command usually takes.
+func (r *round) moment(c command) time.Duration {
+	return 50*time.Millisecond + time.Duration(r.random.Int64N(int64(c.takes)))
+}
+
+// delay sets the round-trip time between the hosts, until the round ends or a host restarts.
+func (r *round) delay(roundTrip time.Duration) {
+	r.t.Logf("%s between the hosts", roundTrip)
+	program, err := os.ReadFile("../../bin/delay")
+	r.must(err)
+	for _, h := range r.Hosts() {
+		arguments := fmt.Sprint(roundTrip/2, h.Address())
+		for _, name := range without(anyHost, h.Name()) {
+			arguments += " " + r.host(name).Address().String()
+		}
+		r.must(h.WriteFile(r.t.Context(), "/run/delay", program, 0o755))
+		r.sh(h.Name(), `set -e; mkdir -p /dev/net; test -e /dev/net/tun || mknod /dev/net/tun c 10 200
+			sysctl -qw net.ipv4.conf.{all,eth0}.rp_filter=0
+			systemd-run --unit=delay --collect /run/delay `+arguments+`
+			timeout 10 sh -c 'until ip route show table all | grep -q lab-delay; do sleep 0.05; done'`)
+		r.t.Cleanup(func() { _, _ = h.Exec(context.Background(), "systemctl stop delay", nil) }) // fails after a restart
+	}
+}

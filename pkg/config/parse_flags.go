@@ -130,17 +130,23 @@ func (r flagReader) pathFlag(word flagWord, name, text string) {
 	}
 }
 
+// FlagValues returns the values of an install flag, such as "--labels". A flag can be repeated.
+func (h *HostEntry) FlagValues(flag string) []string {
+	var values []string
+	for i, word := range h.InstallFlags {
+		if value, found := strings.CutPrefix(word, flag+"="); found {
+			values = append(values, value)
+		} else if word == flag && i+1 < len(h.InstallFlags) {
+			values = append(values, h.InstallFlags[i+1])
+		}
+	}
+	return values
+}
+
 // Labels returns the Node's labels from the host's install flags.
 func (h *HostEntry) Labels() map[string]string {
 	labels := map[string]string{}
-	for i, word := range h.InstallFlags {
-		text, found := strings.CutPrefix(word, "--labels=")
-		if !found && word == "--labels" && i+1 < len(h.InstallFlags) {
-			text, found = h.InstallFlags[i+1], true
-		}
-		if !found {
-			continue
-		}
+	for _, text := range h.FlagValues("--labels") {
 		for pair := range strings.SplitSeq(text, ",") {
 			if name, label, ok := strings.Cut(strings.TrimSpace(pair), "="); ok {
 				labels[name] = label

@@ -106,7 +106,11 @@ func checkConfig(ctx context.Context, u *drift.Update, binary string, components
 	if err != nil {
 		return err
 	}
-	if _, err := u.Conn.Output(ctx, shell.Word(binary)+" config validate --config -", bytes.NewReader(text)); err != nil {
+	validate := []string{binary, "config", "validate", "--config", "-"}
+	for _, gates := range u.Entry.FlagValues("--feature-gates") { // some settings need one, such as a network with only IPv6
+		validate = append(validate, "--feature-gates="+gates)
+	}
+	if _, err := u.Conn.Output(ctx, shell.Join(validate), bytes.NewReader(text)); err != nil {
 		return fmt.Errorf("k0s refuses spec.k0s.config: %w", reason(err))
 	}
 	for _, c := range components {

@@ -285,6 +285,7 @@ func TestIPv6(t *testing.T) {
 		text = strings.Replace(text, ssh, fmt.Sprintf("privateAddress: %q\n      %s", own, ssh), 1)
 	}
 	text = strings.Replace(text, "network: {", `network: {podCIDR: "fd01::/108", serviceCIDR: "fd02::/108", `, 1)
+	text = strings.Replace(text, "installFlags: [", "installFlags: [--feature-gates=IPv6SingleStack=true, ", 1)
 	s.must(os.WriteFile(s.path("cluster.yaml"), []byte(text), 0o600))
 	s.mustInit()
 	responds := func(ctx context.Context) error {

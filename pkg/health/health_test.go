@@ -207,3 +207,21 @@ func TestBackupsAreOptional(t *testing.T) {
 		t.Errorf("got %+v", row)
 	}
 }
+
+func TestSettings(t *testing.T) {
+	for name, c := range map[string]struct {
+		changes             string
+		versions            []string
+		errs                []error
+		problems, unchecked int
+	}{
+		"up to date":           {versions: []string{"v1.36.3", "v1.36.3"}},
+		"different versions":   {versions: []string{"v1.36.3", "v1.35.6"}, problems: 1},
+		"an unfinished update": {changes: "cp2: version", versions: []string{"v1.36.3", "v1.35.6"}, problems: 1},
+		"unreachable":          {errs: []error{errors.New("timeout")}, unchecked: 1},
+	} {
+		if row := Settings(c.changes, c.versions, c.errs, "cluster.yaml"); len(row.Problems) != c.problems || len(row.Unchecked) != c.unchecked {
+			t.Errorf("%s: got %+v", name, row)
+		}
+	}
+}

@@ -206,9 +206,9 @@ func Down(ctx context.Context, stateDir, name string) error {
 	if err != nil {
 		return err
 	}
-	if len(containers) > 0 {
-		// This also removes their anonymous volumes.
-		if _, err := docker(ctx, nil, append([]string{"rm", "--force", "--volumes"}, containers...)...); err != nil {
+	// One at a time, because Docker 20.10 has miscounted a network's endpoints after a parallel removal, and then couldn't remove it.
+	for _, container := range containers {
+		if _, err := docker(ctx, nil, "rm", "--force", "--volumes", container); err != nil {
 			return fmt.Errorf("lab %s: removing its hosts: %w", name, err)
 		}
 	}

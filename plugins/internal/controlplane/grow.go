@@ -101,7 +101,8 @@ func (cp *ControlPlane) checkAPIServer(ctx context.Context, address netip.Addr) 
 		return err
 	}
 	defer k.Close()
-	ctx, cancel := context.WithTimeoutCause(ctx, etcdTimeout, fmt.Errorf("no answer within %s", etcdTimeout))
+	limit := min(etcdTimeout, cp.Timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %s", limit))
 	defer cancel()
 	if err := kube.Wait(ctx, machine.PollInterval, k.Ready); err != nil {
 		return err

@@ -202,13 +202,11 @@ func TestUnreachableMemberNeedsReadyAPIServer(t *testing.T) {
 				t.Fatal(err)
 			}
 			seed.Fail["dial 10.10.1.2:6443"] = c.fail
-			within := time.Minute
+			cp.Timeout = time.Minute
 			if len(c.problems) > 0 { // it never becomes ready
-				within = 50 * time.Millisecond
+				cp.Timeout = 50 * time.Millisecond
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), within)
-			defer cancel()
-			cp.TolerateReady(ctx, e.List())
+			cp.TolerateReady(t.Context(), e.List())
 			machinetest.ExpectProblems(t, cp.Problems(), c.problems...)
 			if len(c.problems) > 0 {
 				return

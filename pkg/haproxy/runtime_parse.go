@@ -50,6 +50,8 @@ type ServerState struct {
 	// LastSession is the time since HAProxy last opened a connection to the server, in whole seconds. It's negative if the
 	// current worker never did.
 	LastSession time.Duration
+	// LastChange is the time since the server last went up or down, in whole seconds.
+	LastChange time.Duration
 }
 
 // Up says that the server receives new connections.
@@ -88,6 +90,24 @@ func (r *Runtime) Backend(name string) []ServerState {
 		}
 	}
 	return servers
+}
+
+// stuckAfter is longer than an etcd election, and than the graceful shutdown of an API server.
+const stuckAfter = 15 * time.Second
+
+// Stuck returns the API servers that have been down for a while, but still have connections. Clients keep using them as long as the server
+// answers HTTP/2 pings. If no API server is up, it returns none, because clients have no better one.
+func (r *Runtime) Stuck() []ServerState {
+	servers := r.Backend(KubeAPIBackend)
+	if !slices.ContainsFunc(servers, ServerState.Up) {
+		return nil
+	}
+	return slices.DeleteFunc(servers, func(s ServerState) bool {
+		connected := slices.ContainsFunc(r.Backend(KubeAPIOpenBackend), func(open ServerState) bool {
+			return open.Address == s.Address && open.Sessions > 0
+		})
+		return s.Status != "DOWN" || s.LastChange < stuckAfter || s.Sessions == 0 && !connected
+	})
 }
 
 // stateCommands returns the commands whose answers parseRuntime expects. The arguments of `show stat` mean: all proxies, only
@@ -206,7 +226,7 @@ func parseStat(text string, servers []ServerState) error {
 		return fail("no header in %q", firstLine(text))
 	}
 	columns, missing := columnsOf(strings.Split(header, ","),
-		"pxname", "svname", "scur", "status", "check_status", "check_code", "lastsess", "last_chk")
+		"pxname", "svname", "scur", "status", "check_status", "check_code", "lastsess", "last_chk", "lastchg")
 	if missing != "" {
 		return fail("no column %s", missing)
 	}
@@ -248,6 +268,8 @@ func parseStat(text string, servers []ServerState) error {
 			return fail("last session of %s/%s: %w", s.Backend, s.Slot, err)
 		}
 		s.LastSession = time.Duration(seconds) * time.Second
+		seconds, _ = strconv.Atoi(get("lastchg")) // the user's own servers may have no health checks
+		s.LastChange = time.Duration(seconds) * time.Second
 	}
 	return nil
 }

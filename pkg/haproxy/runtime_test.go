@@ -36,6 +36,7 @@ func TestParseRuntimeOfEachVersion(t *testing.T) {
 			for i, w := range want {
 				w.Backend = KubeAPIBackend
 				w.CheckText, w.Sessions, w.LastSession = got[i].CheckText, got[i].Sessions, got[i].LastSession
+				w.LastChange = got[i].LastChange
 				if got[i] != w {
 					t.Errorf("got  %+v\nwant %+v", got[i], w)
 				}
@@ -101,13 +102,13 @@ func TestParseFindsColumnsByName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := parseStat("# status,svname,pxname,last_chk,check_code,scur,check_status,lastsess\n"+
-		"UP,one,b,\"OK, \"\"quoted\"\"\",200,3,* L7OK,4\nUP,x,y,,,nonsense,,\n", servers); err != nil {
+	if err := parseStat("# status,svname,pxname,last_chk,check_code,scur,check_status,lastsess,lastchg\n"+
+		"UP,one,b,\"OK, \"\"quoted\"\"\",200,3,* L7OK,4,20\nUP,x,y,,,nonsense,,\n", servers); err != nil {
 		t.Fatal(err)
 	}
 	want := []ServerState{
 		{Backend: "b", Slot: "one", ID: 1, Address: addr("10.0.0.1"), Port: 6443, Admin: Ready, Status: "UP", Check: "L7OK",
-			CheckText: `L7OK 200: OK, "quoted"`, Sessions: 3, LastSession: 4 * time.Second},
+			CheckText: `L7OK 200: OK, "quoted"`, Sessions: 3, LastSession: 4 * time.Second, LastChange: 20 * time.Second},
 		{Backend: "b", Slot: "two", ID: 2, Port: 6443, Admin: Maint},
 	}
 	for i := range want {
@@ -130,8 +131,8 @@ func TestParseRejectsInvalidAnswers(t *testing.T) {
 		"state, line before":    second(parseServersState("1\n3 b 1 cp1 10.0.0.1 0 1\n" + state)),
 		"stat, no header":       parseStat("Permission denied", nil),
 		"stat, missing column":  parseStat("# pxname,svname\n", nil),
-		"stat, quotes":          parseStat("# pxname,svname,scur,status,check_status,check_code,lastsess,last_chk\na,\"b\n", nil),
-		"stat, last session": parseStat("# pxname,svname,scur,status,check_status,check_code,lastsess,last_chk\na,b,0,UP,,,new,\n",
+		"stat, quotes":          parseStat("# pxname,svname,scur,status,check_status,check_code,lastsess,last_chk,lastchg\na,\"b\n", nil),
+		"stat, last session": parseStat("# pxname,svname,scur,status,check_status,check_code,lastsess,last_chk,lastchg\na,b,0,UP,,,new,\n",
 			[]ServerState{{Backend: "a", Slot: "b"}}),
 		"answers, one too few":   second(splitAnswers(prompt+"one"+prompt, 2)),
 		"answers, incomplete":    second(splitAnswers(prompt+"one"+prompt+"tw", 2)),
@@ -184,6 +185,27 @@ func TestRuntimeCommandsCannotContainSeparators(t *testing.T) {
 	for _, command := range []string{"show info; show stat", "show info\nshow stat"} {
 		if _, err := new(runtimeSocket).exchange(t.Context(), command); err == nil || !strings.Contains(err.Error(), "separator") {
 			t.Errorf("%q: %v", command, err)
+		}
+	}
+}
+
+func TestStuck(t *testing.T) {
+	for name, c := range map[string]struct {
+		server ServerState
+		other  string
+		want   int
+	}{
+		"down for a while":   {ServerState{Status: "DOWN", LastChange: time.Minute, Sessions: 2}, "UP", 1},
+		"just went down":     {ServerState{Status: "DOWN", LastChange: time.Second, Sessions: 2}, "UP", 0},
+		"coming back":        {ServerState{Status: "DOWN 1/2", LastChange: time.Minute, Sessions: 2}, "UP", 0},
+		"drained":            {ServerState{Status: "DRAIN", LastChange: time.Minute, Sessions: 2}, "UP", 0},
+		"no connections":     {ServerState{Status: "DOWN", LastChange: time.Minute}, "UP", 0},
+		"no other one is up": {ServerState{Status: "DOWN", LastChange: time.Minute, Sessions: 2}, "DOWN", 0},
+	} {
+		c.server.Backend = KubeAPIBackend
+		runtime := Runtime{Servers: []ServerState{c.server, {Backend: KubeAPIBackend, Admin: Ready, Status: c.other}}}
+		if got := runtime.Stuck(); len(got) != c.want {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

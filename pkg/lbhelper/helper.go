@@ -112,6 +112,9 @@ func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response
 	if err := h.policy.check(current, servers); err != nil {
 		return nil, h.refuse(err)
 	}
+	if err := h.closeStuck(ctx, current.Runtime); err != nil {
+		return nil, err
+	}
 	plan, err := haproxy.MakePlan(current, haproxy.Desired{Servers: servers})
 	if err != nil {
 		return nil, h.refuse(err)
@@ -147,6 +150,17 @@ func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response
 	}
 	h.rememberValid(current)
 	return &wire.Response{Actions: plan.Lines(), Report: h.report(current)}, nil
+}
+
+// closeStuck closes the connections to API servers that stay down, so that their clients connect to another one.
+func (h *Helper) closeStuck(ctx context.Context, runtime *haproxy.Runtime) error {
+	for _, s := range runtime.Stuck() {
+		h.log(fmt.Sprintf("%s: close its connections, because it has been down for %s", s.Address, s.LastChange))
+		if err := h.balancer.ShutdownSessions(ctx, haproxy.BackendServer{Name: s.Slot, Address: s.Address}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // hasEmptyFile says whether HAProxy's file exists but is empty, as on a reinstalled host. HAProxy can't start with an empty file,

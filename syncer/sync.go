@@ -51,8 +51,8 @@ const (
 	stateTimeout = 15 * time.Second
 	// shortDelay is the delay before checking again for a problem that will probably disappear by itself.
 	shortDelay = time.Second
-	// After a failure, the delay starts at firstRetry and doubles each time, up to lastRetry.
-	firstRetry, lastRetry = 100 * time.Millisecond, 30 * time.Second
+	// After a failure, the delay starts at firstRetry and doubles each time, up to Options.Resync.
+	firstRetry = 100 * time.Millisecond
 )
 
 // helper is a connection to a load balancer's helper.
@@ -114,7 +114,7 @@ type loop struct {
 // start creates the queue and adds every load balancer, so that no earlier event is missed.
 func (l *loop) start() {
 	l.queue = workqueue.NewTypedRateLimitingQueue(
-		workqueue.NewTypedItemExponentialFailureRateLimiter[string](firstRetry, lastRetry))
+		workqueue.NewTypedItemExponentialFailureRateLimiter[string](firstRetry, l.options.Resync))
 	l.balancers = map[string]*balancer{}
 	for _, lb := range l.options.LoadBalancers {
 		l.balancers[lb.key()] = &balancer{LoadBalancer: lb}

@@ -398,12 +398,12 @@ func TestUnreachableLoadBalancerDelaysNoOther(t *testing.T) {
 		if took := healthy.firstChange().Sub(start); took > 50*time.Millisecond {
 			t.Errorf("the change took %v", took)
 		}
-		// One every 30 s for 5 minutes, and several at the beginning.
-		if n := refusing.attempts(); n < 15 || n > 25 {
+		// One every 10 s for 5 minutes, and several at the beginning.
+		if n := refusing.attempts(); n < 30 || n > 45 {
 			t.Errorf("%d attempts to reach the load balancer that's down", n)
 		}
 		refusing.change(func() { refusing.unreachable, refusing.states = nil, map[int]string{1: "up"} })
-		time.Sleep(31 * time.Second)
+		time.Sleep(11 * time.Second)
 		expect(t, refusing, "cp1 up, cp2 up")
 	})
 }

@@ -112,7 +112,7 @@ func (s *state) compare(ctx context.Context, cp *controlplane.ControlPlane, work
 	s.settings = &row
 }
 
-// ask asks all hosts at the same time, and then the API. If there's no kubeconfig from the user, it uses one from a controller.
+// ask asks all hosts and the API at the same time. If there's no kubeconfig from the user, it uses one from a controller.
 func (s *state) ask(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, api *kube.Cluster) {
 	others := cp.ExcludeOthers()
 	for _, m := range cp.Controllers {
@@ -144,19 +144,20 @@ func (s *state) ask(ctx context.Context, cp *controlplane.ControlPlane, lb *load
 			s.holder = &row
 		}
 	})
+	if api != nil {
+		asking.Go(func() { s.askAPI(ctx, api) })
+	} else {
+		s.apiErr = errors.New("no API server is ready")
+	}
 	asking.Go(func() {
-		var ready *kube.Cluster
-		s.servers, ready = cp.Health(ctx)
-		if api == nil {
-			api = ready
-		}
-		if ready != nil {
-			defer ready.Close()
+		s.servers = cp.Health(ctx, func(ready *kube.Cluster) {
 			if !lb.Config.None {
 				asking.Go(func() { _, s.reach = lb.Reach(ctx, ready, cp.Controllers[0].Conn) })
 			}
-		}
-		s.askAPI(ctx, api)
+			if api == nil {
+				s.askAPI(ctx, ready)
+			}
+		})
 	})
 	s.address = lb.Config.APIServer()
 	asking.Wait()
@@ -169,10 +170,7 @@ func (s *state) ask(ctx context.Context, cp *controlplane.ControlPlane, lb *load
 
 // askAPI lists the objects that matter for the health of the control plane.
 func (s *state) askAPI(ctx context.Context, api *kube.Cluster) {
-	if api == nil {
-		s.apiErr = errors.New("no API server is ready")
-		return
-	}
+	s.apiErr = nil
 	var asking errgroup.Group
 	asking.Go(func() (err error) { s.objects, s.objectsErr = api.EtcdMembers(ctx); return nil })
 	asking.Go(func() (err error) { s.nodes, s.nodesErr = api.Nodes(ctx); return nil })

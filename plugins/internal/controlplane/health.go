@@ -3,6 +3,7 @@ package controlplane
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -13,46 +14,35 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Health collects the state of the API servers on all controllers, including unreachable ones. It changes nothing. It also returns a
-// client for an API server that's ready, or nil if none is. The caller closes it.
-func (cp *ControlPlane) Health(ctx context.Context) ([]health.APIServer, *kube.Cluster) {
+// Health collects the state of the API servers on all controllers, including unreachable ones. It changes nothing. It calls use with the first
+// API server that's ready, without waiting for the others: an unhealthy one may not respond until ctx ends.
+func (cp *ControlPlane) Health(ctx context.Context, use func(*kube.Cluster)) []health.APIServer {
 	servers := make([]health.APIServer, len(cp.Controllers))
-	clients := make([]*kube.Cluster, len(cp.Controllers))
-	indexes := make([]int, len(cp.Controllers))
-	for i := range indexes {
-		indexes[i] = i
-	}
-	_ = host.Each(ctx, indexes, cp.Parallel, func(ctx context.Context, i int) error {
-		servers[i], clients[i] = cp.Controllers[i].health(ctx)
+	var first sync.Once
+	_ = host.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+		servers[slices.Index(cp.Controllers, m)] = m.health(ctx, func(k *kube.Cluster) { first.Do(func() { use(k) }) })
 		return nil
 	})
-	var ready *kube.Cluster
-	for i, s := range servers {
-		switch {
-		case clients[i] == nil:
-		case ready == nil && s.Ready == nil:
-			ready = clients[i]
-		default:
-			clients[i].Close()
-		}
-	}
 	for _, m := range cp.Unreachable {
 		servers = append(servers, health.APIServer{Name: m.Entry.Conn.String(), Err: m.Problem})
 	}
-	return servers, ready
+	return servers
 }
 
-func (m *Controller) health(ctx context.Context) (health.APIServer, *kube.Cluster) {
+func (m *Controller) health(ctx context.Context, ifReady func(*kube.Cluster)) health.APIServer {
 	s := health.APIServer{Name: m.Name(), Version: m.Facts.K0sVersion, Stopped: !m.Starts()}
 	k, err := m.ConnectAPI(ctx)
 	if err != nil {
 		s.Ready, s.LastError = err, m.K0s.LastError(ctx)
-		return s, nil
+		return s
 	}
+	defer k.Close()
 	var asking errgroup.Group
 	asking.Go(func() error {
 		if s.Ready = k.Ready(ctx); s.Ready != nil {
 			s.LastError = m.K0s.LastError(ctx)
+		} else {
+			ifReady(k)
 		}
 		return nil
 	})
@@ -69,7 +59,7 @@ func (m *Controller) health(ctx context.Context) (health.APIServer, *kube.Cluste
 		return nil // without the file, the date stays unknown
 	})
 	_ = asking.Wait()
-	return s, k
+	return s
 }
 
 // ExcludeOthers excludes controllers that belong to another cluster than most of them, and returns them.

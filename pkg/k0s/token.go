@@ -91,9 +91,16 @@ func (n *Instance) WriteToken(ctx context.Context, token Token) error {
 // has joined, k0s ignores its content.
 const UsedTokenNote = "# the join token was used and removed\n"
 
-// HasToken reports whether the host still has a token from CreateToken or WriteToken.
-func (n *Instance) HasToken(ctx context.Context) (bool, error) {
-	for _, file := range []string{TokenPath, n.createdTokens()} {
+// HasToken reports whether the host still has a token from WriteToken.
+func (n *Instance) HasToken(ctx context.Context) (bool, error) { return n.hasTokenIn(ctx, TokenPath) }
+
+// HasAnyToken reports whether the host still has a token from CreateToken or WriteToken.
+func (n *Instance) HasAnyToken(ctx context.Context) (bool, error) {
+	return n.hasTokenIn(ctx, TokenPath, n.createdTokens())
+}
+
+func (n *Instance) hasTokenIn(ctx context.Context, files ...string) (bool, error) {
+	for _, file := range files {
 		data, err := n.Conn.ReadFile(ctx, file)
 		if err == nil && string(data) != UsedTokenNote {
 			return true, nil

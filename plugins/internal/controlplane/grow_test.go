@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -22,6 +23,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -297,5 +299,31 @@ func TestSaveHosts(t *testing.T) {
 	}
 	if got := save(); got != "root@10.10.0.2:22 root@10.10.1.2:22" {
 		t.Errorf("after an invalid ConfigMap: got %s", got)
+	}
+}
+
+func TestHealthDoesNotWaitForAnAPIServerThatHangs(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2", "10.10.1.2")
+	hanging, healthy := w.Hosts["10.10.0.2"], w.Hosts["10.10.1.2"]
+	apiServer(t, hanging, "ok", "")
+	apiServer(t, healthy, "ok", "")
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	hanging.Dial = func(string, string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
+	err := errors.New("no API server was used")
+	inspect(t, w, etcdtest.New(), nil).Health(ctx, func(k *kube.Cluster) { err = k.Ready(ctx); cancel() })
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestControllerThatCreatedATokenIsNotJoining(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2", "10.10.1.2")
+	w.Hosts["10.10.0.2"].Files[k0s.TokenPath] = "token"
+	w.Hosts["10.10.1.2"].Files["/var/lib/k0s/kubectl-ha.tokens"] = "token"
+	if seed := inspect(t, w, etcdtest.New(), nil).Seed.Name(); seed != "cp2" {
+		t.Errorf("the seed is %s", seed)
 	}
 }

@@ -12,7 +12,7 @@ import (
 func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
 	withToken := func(ctx context.Context, f func(*Machine) error) error {
 		return s.EachHost(ctx, hosts, func(ctx context.Context, m *Machine) error {
-			if found, err := m.K0s.HasToken(ctx); err != nil || !found {
+			if found, err := m.K0s.HasAnyToken(ctx); err != nil || !found {
 				return err
 			}
 			return f(m)

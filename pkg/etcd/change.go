@@ -34,9 +34,9 @@ func (c *Client) Remove(ctx context.Context, member Member) error {
 }
 
 // Promote turns a learner into a voter. It works on a client of any member. If the learner hasn't caught up with the leader, etcd
-// refuses with ErrUnsafe.
+// refuses with ErrUnsafe. If it's already a voter, that's not an error.
 func (c *Client) Promote(ctx context.Context, member Member) error {
-	if _, err := c.api.MemberPromote(ctx, member.ID); err != nil {
+	if _, err := c.api.MemberPromote(ctx, member.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotLearner) {
 		return fmt.Errorf("promoting %s to an etcd voter: %w", member, markUnsafe(err))
 	}
 	return nil

@@ -67,7 +67,7 @@ func CanPromote(s State, id uint64) error {
 	case !found:
 		return fmt.Errorf("etcd has no member %x", id)
 	case !target.Learner:
-		return fmt.Errorf("%s is already a voter", target)
+		return nil // k0s promotes learners, too
 	}
 	var reasons []error
 	if problem := s.Problem(target); problem != "" {

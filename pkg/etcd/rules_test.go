@@ -212,7 +212,7 @@ func TestCanPromote(t *testing.T) {
 		"learner of three voters":    {trio(learner), 4, nil},
 		"learner of a single voter":  {trio(only(1), learner), 4, nil},
 		"unknown ID":                 {trio(), 9, []string{"no member 9"}},
-		"voter":                      {trio(), 2, []string{"b (2) is already a voter"}},
+		"voter":                      {trio(), 2, nil},
 		"unreachable learner":        {trio(learner, unreachable(4)), 4, []string{"d (4) is unreachable: no route to host"}},
 		"learner that never started": {trio(func(s *State) { with(Member{ID: 5, Learner: true})(s) }), 5, []string{"never started"}},
 		"a voter is unreachable":     {trio(learner, unreachable(3)), 4, []string{"c (3) is unreachable"}},

@@ -104,7 +104,8 @@ func TestActions(t *testing.T) {
 			"can't reach any etcd member"},
 
 		{"promote a learner", withLearner, promote("cp4"), 0, "", "Promoted cp4 (d4)"},
-		{"promote a voter", unchanged, promote("cp3"), 3, "", "cp3 (c3)"},
+		{"promote a voter", unchanged, promote("cp3"), 0, "", "cp3 (c3)"},
+		{"remove a member again", unchanged, remove("8e9e05c52164694d"), 0, "", "8e9e05c52164694d"},
 		{"promote too early", func(c *fakeCluster) { withLearner(c); c.Behind = true }, promote("d4"), 3,
 			"", etcd.ErrUnsafe.Error()},
 		{"promote while a member is down", func(c *fakeCluster) { withLearner(c); down("10.10.1.2")(c) }, promote("cp4"), 3, "",

@@ -1,6 +1,7 @@
 package etcdmembers
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -8,6 +9,8 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
+
+var errNoMember = errors.New("etcd has no member")
 
 // find returns the member with a name or ID. It also accepts names as "-o name" prints them.
 func find(members []etcd.Member, argument string) (etcd.Member, error) {
@@ -33,5 +36,5 @@ func find(members []etcd.Member, argument string) (etcd.Member, error) {
 	for _, m := range members {
 		all = append(all, m.String())
 	}
-	return etcd.Member{}, fmt.Errorf("etcd has no member %q: choose one of %s", argument, strings.Join(all, ", "))
+	return etcd.Member{}, fmt.Errorf("%w %q: choose one of %s", errNoMember, argument, strings.Join(all, ", "))
 }

@@ -32,6 +32,10 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	if err != nil {
 		return err
 	}
+	if !m.Learner {
+		fmt.Fprintf(o.Out, "%s is already a voter.\n", m)
+		return nil
+	}
 	voters := etcd.Voters(c.State.Members) + 1
 	return o.perform(ctx, conn, c, action{
 		name:              "promote " + m.String(),

@@ -2,7 +2,11 @@ package etcdmembers
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -37,6 +41,10 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 	}
 	defer conn.close()
 	m, err := find(c.State.Members, argument)
+	if errors.Is(err, errNoMember) && wasMember(c.Objects, argument) {
+		fmt.Fprintf(o.Out, "etcd has no member %s. Nothing changed.\n", argument)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -59,6 +67,15 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 		done:              done,
 		run:               func(ctx context.Context, c clusterState) error { return removeMember(ctx, c, m) },
 	})
+}
+
+// memberID matches an ID as etcd prints it. It's a random number of 64 bits, so it's hardly ever shorter.
+var memberID = regexp.MustCompile(`^(0x)?[0-9a-f]{12,16}$`)
+
+// wasMember distinguishes a member that an earlier run may have removed from a misspelled name.
+func wasMember(objects []kube.EtcdMember, argument string) bool {
+	return memberID.MatchString(argument) ||
+		slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return strings.EqualFold(o.Name, argument) })
 }
 
 func removeQuestion(s etcd.State, m etcd.Member) string {

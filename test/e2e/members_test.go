@@ -330,7 +330,7 @@ func (s *site) membersFrozen() {
 		s.t.Errorf("only %s must be unreachable, but got %+v", frozen, list)
 	}
 	for _, args := range [][]string{
-		{"remove", other, "-y"}, {"remove", leader, "-y"}, {"defrag", "-y"}, {"move-leader", frozen, "-y"}, {"promote", other, "-y"},
+		{"remove", other, "-y"}, {"remove", leader, "-y"}, {"defrag", "-y"}, {"move-leader", frozen, "-y"},
 	} {
 		s.etcdMembers(3, append(args, "--timeout", briefly)...)
 	}

@@ -2,6 +2,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -40,18 +41,21 @@ type Client struct {
 
 // Connect returns a client for the member on that host. It uses the API server's client certificate from dataDir (k0s's
 // --data-dir), and verifies the member's certificate with etcd's own CA. The caller closes the client.
-func Connect(ctx context.Context, host Conn, dataDir string) (*Client, error) {
+//
+// Most requests wait until the member is reachable. But if the host returns the error lost, it won't be again, so they return that error.
+func Connect(ctx context.Context, host Conn, dataDir string, lost error) (*Client, error) {
 	tlsConfig, err := clientTLS(ctx, host, dataDir)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to etcd: %w", err)
 	}
-	dial := &dialer{host: host}
+	dial := &dialer{host: host, lost: lost}
+	dial.alive, dial.end = context.WithCancelCause(context.WithoutCancel(ctx))
 	api, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{clientURL},
 		TLS:         tlsConfig,
 		DialTimeout: 10 * time.Second,
 		Logger:      zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial.dial)},
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial.dial), grpc.WithChainUnaryInterceptor(dial.intercept)},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connecting to etcd: %w", err)
@@ -95,7 +99,10 @@ func clientTLS(ctx context.Context, host Conn, dataDir string) (*tls.Config, err
 
 // dialer opens the tunnel, and keeps the error if that fails.
 type dialer struct {
-	host Conn
+	host  Conn
+	lost  error
+	alive context.Context // ends when the host returns lost
+	end   context.CancelCauseFunc
 
 	mu  sync.Mutex
 	err error
@@ -106,7 +113,26 @@ func (d *dialer) dial(ctx context.Context, _ string) (net.Conn, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.err = err
+	if errors.Is(err, d.lost) {
+		d.end(err)
+	}
 	return conn, err
+}
+
+// whileAlive runs a request, and cancels it if the connection to the host is lost.
+func (d *dialer) whileAlive(ctx context.Context, request func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(d.alive, cancel)()
+	if err := request(ctx); err != nil {
+		return cmp.Or(context.Cause(d.alive), err)
+	}
+	return nil
+}
+
+func (d *dialer) intercept(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	options ...grpc.CallOption) error {
+	return d.whileAlive(ctx, func(ctx context.Context) error { return invoke(ctx, method, request, response, conn, options...) })
 }
 
 // cause returns the readable part of a request's error. gRPC hides a failed tunnel behind its own errors, so cause returns the

@@ -18,12 +18,16 @@ type Snapshot struct {
 
 // Snapshot streams a snapshot of the member's database to out, and verifies it. If there's an error, discard what was written to out.
 func (c *Client) Snapshot(ctx context.Context, out io.Writer) (Snapshot, error) {
-	response, err := c.api.SnapshotWithVersion(ctx)
-	if err != nil {
-		return Snapshot{}, fmt.Errorf("taking a snapshot of etcd: %w", err)
-	}
-	defer response.Snapshot.Close()
-	taken, err := ReadSnapshot(io.TeeReader(response.Snapshot, out))
+	var taken Snapshot
+	err := c.dial.whileAlive(ctx, func(ctx context.Context) error {
+		response, err := c.api.SnapshotWithVersion(ctx)
+		if err != nil {
+			return err
+		}
+		defer response.Snapshot.Close()
+		taken, err = ReadSnapshot(io.TeeReader(response.Snapshot, out))
+		return err
+	})
 	if err != nil {
 		return Snapshot{}, fmt.Errorf("taking a snapshot of etcd: %w: try again", err)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -25,7 +26,7 @@ func ConnectThrough(connect machine.ConnectFunc) Connectors {
 	return Connectors{
 		Host: connect,
 		Etcd: func(ctx context.Context, m *Controller) (Etcd, error) {
-			client, err := etcd.Connect(ctx, m.Conn, m.Entry.DataDirOrDefault())
+			client, err := etcd.Connect(ctx, m.Conn, m.Entry.DataDirOrDefault(), host.ErrDisconnected)
 			if err != nil {
 				return nil, err // a nil *etcd.Client wouldn't be a nil Etcd
 			}

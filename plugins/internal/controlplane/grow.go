@@ -165,11 +165,12 @@ func (cp *ControlPlane) checkReady(ctx context.Context) []error {
 		if !m.Voter {
 			return nil
 		}
-		if err := cp.awaitUp(ctx, m); err != nil {
-			return fmt.Errorf("%s: this controller isn't ready: %w: bring it back, or remove it with `kubectl ha-eject` first",
-				m.Conn.Name(), m.explain(ctx, err))
+		err := cp.awaitUp(ctx, m)
+		if err == nil || errors.Is(err, host.ErrDisconnected) {
+			return err
 		}
-		return nil
+		return fmt.Errorf("%s: this controller isn't ready: %w: bring it back, or remove it with `kubectl ha-eject` first",
+			m.Conn.Name(), m.explain(ctx, err))
 	}))
 }
 

@@ -70,6 +70,9 @@ func (op *Operation) checkAddress(ctx context.Context) (string, error) {
 
 func (op *Operation) checkMembers(ctx context.Context) (string, error) {
 	s, _ := op.ControlPlane.Poll(ctx)
+	if err := controlplane.Disconnected(s); err != nil {
+		return "", err
+	}
 	row := health.Etcd(health.Members{
 		State: s, ObjectsErr: errors.New("k0s creates them later"), Ready: op.ControlPlane.ReadyMembers(s.Members),
 		Flags: op.Options.WithClusterFlags(""),

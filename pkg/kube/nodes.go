@@ -48,16 +48,20 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	return nodes, nil
 }
 
-// NodeSince returns a Node. It returns an error unless its kubelet has sent a heartbeat after a time on the host's clock. A Node stays ready
-// for almost a minute without its kubelet.
-func (c *Cluster) NodeSince(ctx context.Context, name string, since time.Time) (Node, error) {
+// Heartbeat returns when a Node's kubelet has last reported, on the host's clock. A Node stays ready for almost a minute without that.
+func (c *Cluster) Heartbeat(ctx context.Context, name string) (time.Time, error) {
 	lease, err := c.Client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
-		return Node{}, fmt.Errorf("reading the Lease of Node %s: %w", name, err)
+		return time.Time{}, fmt.Errorf("reading the Lease of Node %s: %w", name, err)
 	}
-	if lease.Spec.RenewTime == nil || !lease.Spec.RenewTime.After(since) {
-		return Node{}, fmt.Errorf("the kubelet of Node %s hasn't reported yet", name)
+	if lease.Spec.RenewTime == nil {
+		return time.Time{}, nil
 	}
+	return lease.Spec.RenewTime.Time, nil
+}
+
+// Node returns the Node with this name.
+func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
 	n, err := c.Client.CoreV1().Nodes().Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return Node{}, fmt.Errorf("reading Node %s: %w", name, err)

@@ -149,19 +149,32 @@ func (a *attempt) restart(ctx context.Context, hasNode bool) error {
 		return err
 	}
 	a.line.Update("waiting for its Node")
-	lastMissing := time.Now()
+	name, reported, lastMissing := cmp.Or(a.node.Name, a.NodeName()), newerThan(a.Restarted), time.Now()
 	return a.cp.AwaitK0s(ctx, a.Machine, "the Node of "+a.Name()+" is ready", func(ctx context.Context) error {
-		n, err := k.NodeSince(ctx, cmp.Or(a.node.Name, a.NodeName()), a.Restarted)
-		switch {
-		case err != nil:
+		heartbeat, err := k.Heartbeat(ctx, name)
+		if err != nil || !reported(heartbeat) {
 			lastMissing = time.Now()
-		case time.Since(lastMissing) < statusDelay:
-			err = errors.New("its kubelet has just started")
-		case a.node.Ready && !n.Ready:
+			return cmp.Or(err, errors.New("its kubelet hasn't reported yet"))
+		}
+		if time.Since(lastMissing) < statusDelay {
+			return errors.New("its kubelet has just started")
+		}
+		n, err := k.Node(ctx, name)
+		if err == nil && a.node.Ready && !n.Ready {
 			err = errors.New(n.Problem)
 		}
 		return err
 	})
+}
+
+// newerThan returns a function that reports whether a heartbeat was sent after a restart. The host's clock may have been set back since
+// the inspection, so a heartbeat is also new if it differs from the first one that the function has seen.
+func newerThan(restart time.Time) func(heartbeat time.Time) bool {
+	var first time.Time
+	return func(heartbeat time.Time) bool {
+		first = cmp.Or(first, heartbeat)
+		return heartbeat.After(restart) || !heartbeat.Equal(first)
+	}
 }
 
 // withRest adds to an error which hosts weren't changed.

@@ -56,7 +56,7 @@ func (c *Cluster) LockOperation(ctx context.Context, holder string, abandoned fu
 }
 
 func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned func(string) bool, timing leaseTiming) (context.Context, func(), error) {
-	if err := c.clearOperation(ctx, abandoned); err != nil {
+	if err := c.ClearOperation(ctx, abandoned); err != nil {
 		return nil, nil, err
 	}
 	running, lose := context.WithCancelCause(ctx)
@@ -187,8 +187,8 @@ func heldBy(lease *coordinationv1.Lease, abandoned func(holder string) bool, now
 	return held
 }
 
-// clearOperation returns an error if another command holds the Lease. If its holder no longer exists, it releases the Lease.
-func (c *Cluster) clearOperation(ctx context.Context, abandoned func(holder string) bool) error {
+// ClearOperation returns an error if another command holds the Lease. If its holder no longer exists, it releases the Lease.
+func (c *Cluster) ClearOperation(ctx context.Context, abandoned func(holder string) bool) error {
 	lease, err := c.operationLease(ctx)
 	if err != nil {
 		return err

@@ -168,6 +168,9 @@ func deleteObjects(title string, cp *controlplane.ControlPlane, l *removal) step
 				return err
 			}
 			left, err := l.findObjects(ctx, k)
+			if err == nil {
+				err = k.SetLastRemoved(ctx, l.Name)
+			}
 			if err != nil {
 				return err
 			}

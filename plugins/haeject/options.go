@@ -1,8 +1,10 @@
 package haeject
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"time"
 
@@ -106,7 +108,10 @@ func (o *Options) Run(ctx context.Context) error {
 	}
 	l, err := find(ctx, op, o.removalOptions)
 	if errors.Is(err, errUnknown) {
-		return o.removeWorker(ctx, op, err)
+		if err = o.removeWorker(ctx, op, err); errors.Is(err, errUnknown) && o.ReplacedBy == nil {
+			return o.finishRemoved(ctx, op, err)
+		}
+		return err
 	}
 	if err != nil {
 		return err
@@ -119,4 +124,19 @@ func (o *Options) Run(ctx context.Context) error {
 		list = l.withJoin(op, list)
 	}
 	return op.Run(ctx, list, confirm, func(out io.Writer, result step.Result) { l.summary(out, op, result) })
+}
+
+// finishRemoved succeeds if an earlier run has removed the host. That run may have been killed before it released its Lease, so this one
+// does. For any other host, it returns the error unknown.
+func (o *Options) finishRemoved(ctx context.Context, op *operation.Operation, unknown error) error {
+	k, err := op.ControlPlane.API(ctx)
+	if err != nil {
+		return err
+	}
+	if last, err := k.LastRemoved(ctx); err != nil || last != o.Name {
+		return cmp.Or(err, unknown)
+	}
+	fmt.Fprintf(o.Out, "%s is already removed.\n", o.Name)
+	op.ReleaseLeftoverLease(ctx)
+	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -750,5 +751,29 @@ func TestAnnotate(t *testing.T) {
 	}
 	if reason, err := s.Skip(t.Context()); reason == "" || err != nil {
 		t.Errorf("without an EtcdMember: got %q, %v", reason, err)
+	}
+}
+
+func TestRerunAfterTheLastChange(t *testing.T) {
+	w := newWorld(t)
+	if err := deleteObjects("", w.cp(), w.find(removalOptions{Name: "cp3"})).Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
+	for name, want := range map[string]error{"cp3": nil, "cp33": errUnknown} {
+		o.Name = name
+		if err := o.finishRemoved(t.Context(), w.op, errUnknown); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}
+
+func TestVerificationEndsIfAConnectionIsLost(t *testing.T) {
+	w := newWorld(t, dead("10.10.1.2"))
+	l := w.find(removalOptions{Name: "cp3"})
+	s := w.state(l)
+	s.Silent[0xb2] = host.ErrDisconnected
+	if err := l.checkMembers(s); !errors.Is(err, host.ErrDisconnected) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -207,6 +207,9 @@ func (w *worker) stop(title string) step.Step {
 func (w *worker) deleteNode(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{ID: "delete-objects", Title: title, Run: func(ctx context.Context) error {
 		k, err := cp.API(ctx)
+		if err == nil {
+			err = k.SetLastRemoved(ctx, w.Name)
+		}
 		if err != nil {
 			return err
 		}

@@ -62,6 +62,7 @@ func (o *Options) Run(ctx context.Context) error {
 	}
 	if d.String() == "" {
 		fmt.Fprintf(o.Out, "Nothing to change on %s.\n", cli.Count(len(d.Hosts()), "host"))
+		op.ReleaseLeftoverLease(ctx)
 		return nil
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -161,6 +162,8 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 	if err != nil {
 		if cause := context.Cause(locked); cause != nil && !errors.Is(err, cause) {
 			err = fmt.Errorf("%w: %w", cause, err)
+		} else if errors.Is(err, host.ErrDisconnected) && !strings.Contains(err.Error(), "command again") {
+			err = fmt.Errorf("%w\nOnce the host is back, run the same command again", err)
 		}
 		return err
 	}
@@ -262,6 +265,14 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 		err = cli.Refuse("%w", err)
 	}
 	return locked, release, err
+}
+
+// ReleaseLeftoverLease is for commands that have nothing to do. If an earlier run was killed after its last change, its Lease would block
+// the syncer and other users until it expires.
+func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
+	if k, err := op.ControlPlane.API(ctx); err == nil && op.Options.DryRun != "client" {
+		_ = k.ClearOperation(ctx, cli.Abandoned) // a running command keeps its Lease, and any other one expires
+	}
 }
 
 // balancerTimeout limits how long to wait for a load balancer's lock. A change by the syncer can include a reload and waiting for

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -86,4 +87,28 @@ func TestSummary(t *testing.T) {
 	var out bytes.Buffer
 	o.summary(&out, lostQuorum(t), step.Result{Changed: 8, Elapsed: 12 * time.Second})
 	golden.Compare(t, "summary", out.String())
+}
+
+func TestRestoreContinuesAnInterruptedRun(t *testing.T) {
+	const first, second = "10.10.0.2", "10.10.1.2"
+	backup := k0s.Backup{CA: []byte(machinetest.CA), Config: []byte("spec: {}"), Taken: time.Unix(0, 0)}
+	for name, c := range map[string]struct {
+		role, stopped     string
+		restored, refused bool
+	}{
+		"the data is incomplete":        {role: roleRestoring, stopped: first},
+		"k0s hasn't started yet":        {role: "restored 1970-01-01T00:00:00Z", stopped: first, restored: true},
+		"another backup was restored":   {role: "restored 2026-01-01T00:00:00Z", stopped: first, refused: true},
+		"another controller is joining": {stopped: second},
+	} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane(first, c.stopped)
+		w.Stop(c.stopped)
+		w.Hosts[first].Files[k0s.RecoveryPath] = c.role
+		r := &restoration{backup: backup}
+		problems := r.check(t.Context(), operationtest.New(t, w, etcdtest.New(), nil).ControlPlane)
+		if r.restored != c.restored || (len(problems) > 0) != c.refused {
+			t.Errorf("%s: restored is %v, problems are %v", name, r.restored, problems)
+		}
+	}
 }

@@ -102,6 +102,7 @@ func (o *Options) recover(ctx context.Context) (joining []string, err error) {
 	}
 	if d.state.HasQuorum() && !d.interrupted() {
 		o.explain(op, d)
+		op.ReleaseLeftoverLease(ctx)
 		return nil, nil
 	}
 	r, err := d.plan(ctx, op, o.now())

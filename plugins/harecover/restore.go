@@ -18,8 +18,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// roleRestored marks a host on which a backup is being restored.
-const roleRestored = "restored"
+// roleRestoring marks a host whose data from a backup isn't complete yet.
+const roleRestoring = "restoring"
 
 // restoration rebuilds a control plane from a backup.
 type restoration struct {
@@ -27,6 +27,13 @@ type restoration struct {
 	backup  k0s.Backup
 	config  config.Object // k0s.yaml for the first controller
 	release *machine.Release
+	// restored is set if an interrupted run has already restored this backup. k0s may be running with that data.
+	restored bool
+}
+
+// roleRestored marks a host that has all data of this backup.
+func (r *restoration) roleRestored() string {
+	return "restored " + r.backup.Taken.UTC().Format(time.RFC3339)
 }
 
 // restore restores the backup on the first controller. It does nothing if that controller already runs the backup's control plane.
@@ -52,7 +59,7 @@ func (o *Options) restore(ctx context.Context) error {
 	if len(problems) > 0 {
 		return cli.Preflight(problems)
 	}
-	if op.ControlPlane.Existed() && op.ControlPlane.Seed.Running() {
+	if !r.restored && op.ControlPlane.Existed() && op.ControlPlane.Seed.Running() {
 		op.Settings.Report.Warn(fmt.Sprintf("%s already runs the control plane that the backup is from, so the backup isn't restored again",
 			op.ControlPlane.Seed.Name()))
 		return nil
@@ -78,11 +85,12 @@ func (r *restoration) check(ctx context.Context, cp *controlplane.ControlPlane) 
 		switch {
 		case err != nil:
 			problems = append(problems, m.At(err))
-		case role == roleRestored: // by an interrupted run
+		case role == roleRestoring, role == r.roleRestored():
+			r.restored = role != roleRestoring
 			cp.SetSeed(m)
 		case m.EtcdData && m.CA != ca:
 			problems = append(problems, m.At(fmt.Errorf("it has data of another control plane: run `k0s stop` and `k0s reset` on it")))
-		case m.EtcdData && !m.Running():
+		case m.EtcdData && !cp.Seed.Running(): // otherwise, nothing is restored, and the host may be joining
 			problems = append(problems, m.At(fmt.Errorf("it has data of this control plane, which may be more recent than the backup: run %s "+
 				"without --from-backup, or run `k0s stop` and `k0s reset` on the host", commandName)))
 		}
@@ -109,6 +117,7 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		controlplane.Start("Start k0s", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of former controllers", cp),
+		finish("Mark the recovery as complete", cp),
 	}
 }
 
@@ -117,6 +126,12 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 	return step.Step{
 		ID:    "restore-backup",
 		Title: title,
+		Skip: func(context.Context) (string, error) {
+			if r.restored {
+				return "already done", nil
+			}
+			return "", nil
+		},
 		Detail: func(ctx context.Context) ([]string, error) {
 			return cp.Seed.DetailConfig(ctx, r.config, "restore "+r.path+", write k0s.yaml, install k0s")
 		},
@@ -132,13 +147,16 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 			}
 			defer file.Close()
 			cp.Report.Host(m.Name()).Update("restoring the backup")
-			if err := m.K0s.MarkRecovery(ctx, roleRestored); err != nil {
+			if err := m.K0s.MarkRecovery(ctx, roleRestoring); err != nil {
 				return m.At(err)
 			}
 			if err := m.K0s.Restore(ctx, file, text); err != nil {
 				return m.At(err)
 			}
-			return cp.InstallRestored(ctx, m, r.config)
+			if err := cp.InstallRestored(ctx, m, r.config); err != nil {
+				return err
+			}
+			return m.At(m.K0s.MarkRecovery(ctx, r.roleRestored()))
 		},
 	}
 }

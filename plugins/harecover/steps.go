@@ -33,6 +33,7 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		deleteObjects("Delete the objects of the other controllers", cp),
 		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
+		finish("Mark the recovery as complete", cp),
 		operation.Verify("verify", "Verify the control plane", s, r.checkAPI(op)),
 	}
 }
@@ -191,10 +192,6 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 		ID:    "delete-objects",
 		Title: title,
 		Run: func(ctx context.Context) error {
-			// From now on, an interrupted run has nothing left to repair on this host.
-			if err := cp.Seed.K0s.MarkRecovery(ctx, ""); err != nil {
-				return cp.Seed.At(err)
-			}
 			k, err := cp.API(ctx)
 			if err != nil {
 				return err
@@ -222,6 +219,15 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 			return nil
 		},
 	}
+}
+
+// finish removes the mark that makes the next run continue an interrupted recovery.
+func finish(title string, cp *controlplane.ControlPlane) step.Step {
+	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error {
+		return machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+			return m.K0s.MarkRecovery(ctx, "")
+		})
+	}}
 }
 
 func isMember(object kube.EtcdMember, members []etcd.Member) bool {

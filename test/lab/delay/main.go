@@ -11,8 +11,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -74,28 +76,59 @@ func intercept(own string, addresses []string) (int, error) {
 	return tun, ip.Run()
 }
 
-// forward sends each packet after the delay, in the same order.
+// forward sends each packet after the delay, in the same order. It uses one thread and raw system calls, because waking Go's scheduler for
+// each packet would take CPU time away from the control plane.
 func forward(in, out int, delay time.Duration) error {
 	type packet struct {
 		data []byte
 		due  time.Time
 	}
-	queue := make(chan packet, 10_000)
-	go func() {
-		for p := range queue {
-			time.Sleep(time.Until(p.due))
-			destination := [4]byte(p.data[16:20])                                   // RFC 791, section 3.1
-			_ = unix.Sendto(out, p.data, 0, &unix.SockaddrInet4{Addr: destination}) // networks can lose packets
-		}
-	}()
+	var queue []packet
+	buffer := make([]byte, 1500)
 	for {
-		data := make([]byte, 1500)
-		n, err := unix.Read(in, data)
+		for ; len(queue) > 0 && time.Until(queue[0].due) < precision; queue = queue[1:] {
+			send(out, queue[0].data)
+		}
+		wait := time.Second
+		if len(queue) > 0 {
+			wait = max(0, time.Until(queue[0].due))
+		}
+		n, err := receive(in, buffer, wait)
 		if err != nil {
 			return fmt.Errorf("reading a packet: %w", err)
 		}
-		if data[0]>>4 == 4 {
-			queue <- packet{data[:n], time.Now().Add(delay)}
+		if n > 0 && buffer[0]>>4 == 4 {
+			queue = append(queue, packet{slices.Clone(buffer[:n]), time.Now().Add(delay)})
 		}
 	}
+}
+
+// precision is how much earlier a packet can be sent, together with others.
+const precision = time.Millisecond
+
+// receive returns the length of the next packet, or 0 if none arrives in time.
+//
+//nolint:gosec // raw system calls need pointers
+func receive(in int, buffer []byte, wait time.Duration) (int, error) {
+	poll, timeout := unix.PollFd{Fd: int32(in), Events: unix.POLLIN}, unix.NsecToTimespec(wait.Nanoseconds())
+	n, _, errno := unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&poll)), 1, uintptr(unsafe.Pointer(&timeout)), 0, 0, 0)
+	if errno == 0 && n > 0 {
+		n, _, errno = unix.RawSyscall(unix.SYS_READ, uintptr(in), uintptr(unsafe.Pointer(&buffer[0])), uintptr(len(buffer)))
+	}
+	switch errno {
+	case 0:
+		return int(n), nil
+	case unix.EINTR:
+		return 0, nil
+	}
+	return 0, errno
+}
+
+// send ignores errors, because networks can lose packets.
+//
+//nolint:gosec // raw system calls need pointers
+func send(out int, packet []byte) {
+	to := unix.RawSockaddrInet4{Family: unix.AF_INET, Addr: [4]byte(packet[16:20])} // RFC 791, section 3.1
+	_, _, _ = unix.RawSyscall6(unix.SYS_SENDTO, uintptr(out), uintptr(unsafe.Pointer(&packet[0])), uintptr(len(packet)), unix.MSG_DONTWAIT,
+		uintptr(unsafe.Pointer(&to)), unix.SizeofSockaddrInet4)
 }

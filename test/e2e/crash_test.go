@@ -60,11 +60,10 @@ func TestEjectKilledAtAnyStep(t *testing.T) {
 	s.checkControlPlane(3)
 
 	victim := s.etcdList(0).leader()
-	left := slices.DeleteFunc(slices.Clone(guide), func(name string) bool { return name == victim })
+	left := without(guide, victim)
 	// After a kill, the newest connections are old enough, so the next run skips await-quiet.
 	r := s.killedEverywhere(haEject, []string{"await-quiet"}, victim, "--yes", "--snapshot=etcd.db", "--timeout=1m")
-	// If the last kill was at the very end, there's nothing left to remove.
-	if r.code != 0 && !(r.code == 1 && strings.Contains(r.stderr, "may have been removed already")) {
+	if r.code != 0 {
 		t.Fatal("ha-eject failed")
 	}
 	s.checkEjected(victim, left...)

@@ -156,7 +156,7 @@ func TestEjectUnderLoad(t *testing.T) {
 	t.Run("a worker claims a controller's address", func(t *testing.T) { s.in(t).checkClaim(follower) })
 
 	s.ejectUnderLoad(follower)
-	left := slices.DeleteFunc(slices.Clone(guide), func(name string) bool { return name == follower })
+	left := without(guide, follower)
 	s.checkEjected(follower, left...)
 	s.checkClean(follower)
 	if snapshots, err := filepath.Glob(s.path("etcd-*.db")); err != nil || len(snapshots) != 1 {
@@ -164,9 +164,8 @@ func TestEjectUnderLoad(t *testing.T) {
 	} else if info, err := os.Stat(snapshots[0]); err != nil || info.Mode().Perm() != 0o600 || info.Size() == 0 {
 		t.Errorf("the snapshot: %v, %v", info, err)
 	}
-	if r := s.eject(1, follower, "--yes"); !strings.Contains(r.stderr, "may have been removed already") {
-		t.Error("a second run must say that the controller may have been removed already")
-	}
+	s.eject(0, follower, "--yes") // as after a kill at the very end
+	s.eject(1, "misspelled", "--yes")
 
 	s.restorePodNetwork(follower)
 	t.Run("replace a follower", func(t *testing.T) { s.in(t).replaceFollower(follower) })
@@ -176,7 +175,7 @@ func TestEjectUnderLoad(t *testing.T) {
 	s.checkControlPlane(3)
 	leader := s.etcdList(0).leader()
 	s.ejectUnderLoad(s.host(leader).Address().String(), "--skip-snapshot")
-	left = slices.DeleteFunc(slices.Clone(guide), func(name string) bool { return name == leader })
+	left = without(guide, leader)
 	s.checkEjected(leader, left...)
 	s.checkClean(leader)
 
@@ -257,7 +256,7 @@ func (s *site) replaceFollower(by string) {
 		}
 		s.eject(0, args...)
 	})
-	s.checkEjected(follower, slices.DeleteFunc(slices.Clone(guide), func(name string) bool { return name == follower })...)
+	s.checkEjected(follower, without(guide, follower)...)
 	s.checkClean(follower)
 	s.checkEntry(by)
 	s.restorePodNetwork(follower)

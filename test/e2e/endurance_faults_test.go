@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
@@ -27,17 +28,21 @@ type action func(*lab.Host, context.Context) error
 
 var anyHost = slices.Concat(candidates, balancers)
 
+const twoCommands = "two commands"
+
 var faults = []fault{
 	{name: "no fault", disturb: func(*round, command) []result { return nil }},
 	{name: "killed", disturb: killed(1)},
 	{name: "killed twice", disturb: killed(2)},
 	{name: "killed five times", disturb: killed(5)},
-	{name: "two commands", disturb: (*round).race},
+	{name: twoCommands, disturb: (*round).race},
 	{name: "power loss", on: anyHost, begin: (*lab.Host).Kill, end: (*lab.Host).Start},
 	{name: "freeze", on: anyHost, begin: (*lab.Host).Freeze, end: (*lab.Host).Thaw},
 	{name: "disconnected", on: anyHost, begin: func(h *lab.Host, ctx context.Context) error { return h.Cut(ctx) }, end: (*lab.Host).Heal},
 	{name: "reboot", on: anyHost, begin: (*lab.Host).Reboot},
 	{name: "full disk", on: anyHost, begin: script(fillDisk), end: script(freeDisk), harmless: true},
+	{name: "etcd can't write", on: candidates, begin: limitFileSize("0", "-x 'k0s|etcd'"), end: limitFileSize("unlimited", ".")},
+	{name: "etcd is disconnected", on: candidates, begin: peerFirewall("-I"), end: peerFirewall("-D")},
 	{name: "wrong clock", on: anyHost, begin: clock(time.Hour), end: clock(0), harmless: true},
 	{name: "HAProxy restarts", on: balancers, begin: script("systemctl restart haproxy")},
 	{name: "keepalived restarts", on: balancers, begin: script("systemctl restart keepalived")},
@@ -58,6 +63,17 @@ func script(text string) action {
 	}
 }
 
+// limitFileSize limits the files of processes and their new children. With 0, their writes fail as if the disk were full.
+func limitFileSize(bytes, processes string) action {
+	return script("for p in $(pgrep " + processes + "); do setpriv $(stat -c '--reuid=%u --regid=%g' /proc/$p) --clear-groups " +
+		"prlimit --pid $p --fsize=" + bytes + ":; done; true")
+}
+
+// peerFirewall inserts or deletes rules that only block the traffic between etcd members.
+func peerFirewall(flag string) action {
+	return script("for port in --sport --dport; do iptables -w " + flag + " INPUT -p tcp $port 2380 -j DROP; done")
+}
+
 func clock(offset time.Duration) action {
 	return func(h *lab.Host, ctx context.Context) error { return h.ShiftClock(ctx, offset) }
 }
@@ -69,7 +85,7 @@ func killed(times int) func(*round, command) []result {
 			ctx, cancel := context.WithTimeout(r.t.Context(), 2*r.moment(c)/time.Duration(times+1))
 			run := r.execute(ctx, c)
 			cancel()
-			if runs = append(runs, run); run.code > 0 && !completed(run) {
+			if runs = append(runs, run); run.code > 0 {
 				r.t.Fatal("broken rule: an interrupted command succeeds when it's run again")
 			}
 		}
@@ -93,9 +109,12 @@ func (r *round) race(c command) []result {
 // breakHost runs the command, and breaks a host for a while. If etcd tolerates that in addition to the command, it happens at a random
 // moment. Otherwise, it happens first, and the command has to notice it.
 func (r *round) breakHost(f fault, c command) ([]result, []outage) {
-	h := r.host(pick(r.random, without(f.on, without(candidates, slices.Concat(r.members, c.joining)...)...)))
+	unused := without(candidates, slices.Concat(r.members, c.joining)...)
+	h := r.host(pick(r.random, without(f.on, unused...)))
+	r.broken = append(r.broken, h.Name())
 	after, lasts := r.moment(c), time.Duration(5+r.random.IntN(20))*time.Second
-	needed := slices.Contains(r.members, h.Name()) && !f.harmless && (len(r.members)-1)/2 <= c.stops
+	stays := slices.Contains(without(r.members, c.leaving...), h.Name())
+	needed := stays && !f.harmless && etcd.Tolerates(len(r.members)) <= c.stops
 	first := needed || r.random.IntN(4) == 0
 
 	var run result
@@ -113,10 +132,6 @@ func (r *round) breakHost(f fault, c command) ([]result, []outage) {
 		r.expectProblem(h.Name())
 	}
 	start()
-	outages := []outage{{began, controllerCost}}
-	if slices.Contains(balancers, h.Name()) { // when it returns, the address can move back
-		outages = []outage{{began, balancerCost}, {time.Now().Add(lasts), balancerCost}}
-	}
 	if f.end != nil {
 		time.Sleep(lasts)
 		r.must(f.end(h, r.t.Context()))
@@ -124,11 +139,26 @@ func (r *round) breakHost(f fault, c command) ([]result, []outage) {
 	ended := time.Now()
 	r.t.Logf("%s %s: the fault has ended", ended.Format(time.TimeOnly), h.Name())
 	running.Wait()
+	if stays { // the fault isn't over until k0s has started
+		r.sh(h.Name(), "timeout 90 sh -c 'until ss -Hltn sport 9443 | grep -q .; do sleep 1; done' || true")
+	}
 	if !completed(run) { // like an administrator, give the host time before the next run
 		time.Sleep(time.Until(ended.Add(recoveryTime)))
 	}
-	if f.harmless {
-		outages = nil
+	return []result{run}, f.cost(h.Name(), began, ended)
+}
+
+// cost returns the outages that the fault may cause.
+func (f fault) cost(host string, began, ended time.Time) []outage {
+	switch balancer := slices.Contains(balancers, host); {
+	case f.harmless:
+		return nil
+	case f.end == nil && balancer:
+		return []outage{{began, balancerCost, 0}}
+	case f.end == nil:
+		return []outage{{began, controllerCost, shutdownCost}}
+	case balancer: // when it returns, the address can move back
+		return []outage{{began, balancerCost, openConnectionCost}, {ended.Add(-time.Second), balancerCost, 0}}
 	}
-	return []result{run}, outages
+	return []outage{{began, controllerCost, openConnectionCost}}
 }

@@ -3,10 +3,15 @@
 package e2e
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 )
 
@@ -15,8 +20,7 @@ type operation struct {
 	name     string
 	from, to int // the number of controllers with which it's possible
 	prepare  func(r *round) command
-	// notWithHostFaults says why no host may fail during the operation.
-	notWithHostFaults string
+	notWith  func(fault) bool // the faults that it isn't ready for
 }
 
 // command is a plugin with its arguments, and what to expect from it.
@@ -25,24 +29,27 @@ type command struct {
 	args             []string
 	takes            time.Duration // usually
 	joining, leaving []string
-	stops            int      // how many voters it stops at a time
-	outages          []outage // that the command has to repair
+	stops            int       // how many voters it stops at a time
+	outages          []outage  // that the preparation has caused
+	downSince        time.Time // when the API stopped working, if the command has to repair it
+	then             func()    // what the administrator does afterwards
 }
 
-const noTolerance = "the control plane tolerates no further failure"
+// hostFaults is for operations during which the control plane tolerates no further failure.
+func hostFaults(f fault) bool { return f.on != nil }
 
 var operations = []operation{
 	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 3 * time.Second})},
 	{name: "ha-join", from: 3, to: 4, prepare: func(r *round) command {
 		joiner := r.spare()
-		return command{plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner}, stops: 1}
+		return command{plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner}}
 	}},
 	{name: "ha-eject", from: 4, to: 5, prepare: func(r *round) command { return ejecting(pick(r.random, r.members)) }},
 	{name: "ha-eject --replace-with", from: 3, to: 4, prepare: func(r *round) command { return r.replacing(pick(r.random, r.members)) }},
-	{name: "replace a dead controller", from: 3, to: 4, notWithHostFaults: noTolerance, prepare: func(r *round) command {
+	{name: "replace a dead controller", from: 3, to: 4, notWith: hostFaults, prepare: func(r *round) command {
 		dead := pick(r.random, r.members)
 		c := r.replacing(dead)
-		c.outages = []outage{{time.Now(), controllerCost}}
+		c.outages, r.broken = []outage{{time.Now(), controllerCost, openConnectionCost}}, []string{dead}
 		r.must(r.host(dead).Kill(r.t.Context()))
 		r.expectProblem(dead)
 		return c
@@ -51,12 +58,14 @@ var operations = []operation{
 		r.editFile("event-ttl: 1h", "event-ttl: 1h1s") // Go adds up the seconds
 		return command{plugin: haUpdate, args: []string{"--yes"}, takes: time.Minute, stops: 1}
 	}},
-	{name: "ha-backup", from: 3, to: 5, prepare: always(command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 2 * time.Second})},
+	{name: "ha-backup", from: 3, to: 5, prepare: always(backingUp)},
 	{name: "etcd-members", from: 3, to: 5, prepare: func(r *round) command {
 		return command{plugin: etcdMembers, takes: time.Second, stops: 1, args: pick(r.random, [][]string{
 			nil, {"defrag", "--yes"}, {"move-leader", "--yes"}, {"snapshot", fmt.Sprint(r.number, ".db")}, {"alarms", "disarm", "--yes"},
 		})}
 	}},
+	{name: "etcd-members remove", from: 3, to: 4, notWith: hostFaults, prepare: (*round).removingLearner}, // ha-status would find two problems
+	{name: "etcd-members promote", from: 3, to: 4, notWith: hostFaults, prepare: (*round).promotingLearner},
 	{name: "the syncer", from: 3, to: 5, prepare: func(r *round) command {
 		for server, fields := range r.stats(loadBalancer, "kubeAPI_backend") {
 			if fields["addr"] == r.host(r.members[0]).Address().String()+":6443" {
@@ -65,23 +74,18 @@ var operations = []operation{
 		}
 		return command{plugin: haStatus, args: []string{"--wait=30s"}, takes: 5 * time.Second}
 	}},
-	{name: "ha-recover", from: 3, to: 5, notWithHostFaults: noTolerance, prepare: func(r *round) command {
-		survivor, start := pick(r.random, r.members), time.Now()
-		lost := r.loseQuorum(r.members, survivor)
-		r.forgetWritesMissingOn(survivor)
-		return command{
-			plugin: haRecover, args: []string{"--yes", "--powered-off=" + strings.Join(lost, ",")}, takes: 25 * time.Second,
-			leaving: lost, outages: []outage{{start, recoveryCost}},
-		}
+	{name: "ha-recover", from: 3, to: 5, notWith: hostFaults, prepare: (*round).recovering},
+	{name: "ha-recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
+		return hostFaults(f) || f.name == twoCommands // ha-init would create a new cluster on the empty hosts
 	}},
-	{name: "add controllers after a recovery", from: 1, to: 1, notWithHostFaults: noTolerance, prepare: func(r *round) command {
+	{name: "add controllers after a recovery", from: 1, to: 1, notWith: hostFaults, prepare: func(r *round) command {
 		joiners := without(candidates, r.members...)[:2]
-		for _, name := range joiners {
-			r.editFile("  k0s:\n", r.entry(controllerWorker(name)[0], true)+"  k0s:\n")
-		}
+		r.changeEntries(nil, joiners)
 		return command{plugin: pick(r.random, []string{haInit, haJoin}), takes: 45 * time.Second, joining: joiners}
 	}},
 }
+
+var backingUp = command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 2 * time.Second}
 
 func always(c command) func(*round) command { return func(*round) command { return c } }
 
@@ -96,4 +100,73 @@ func (r *round) replacing(name string) command {
 	c, joiner := ejecting(name), r.spare()
 	c.args, c.joining, c.takes = append(c.args, "--replace-with", r.target(joiner)), []string{joiner}, 50*time.Second
 	return c
+}
+
+// removingLearner adds a learner that never starts, like a failed join.
+func (r *round) removingLearner() command {
+	c := command{plugin: etcdMembers, takes: 2 * time.Second}
+	client, peer := r.etcd(r.members[0]), "https://"+r.host(r.spare()).Address().String()+":2380"
+	r.eventually("etcd accepts a learner", func(ctx context.Context) error {
+		added, err := client.MemberAddAsLearner(ctx, []string{peer})
+		if err == nil {
+			c.args = []string{"remove", fmt.Sprintf("%x", added.Member.ID), "--yes"}
+		}
+		return err
+	})
+	return c
+}
+
+// promotingLearner kills ha-join before it promotes its learner. k0s does that too after a while, so it may be faster than the command.
+func (r *round) promotingLearner() command {
+	joiner := r.spare()
+	join := command{plugin: haJoin, args: []string{r.target(joiner)}}
+	r.killedAt("join: joining etcd", join.plugin, join.args...)
+	r.eventually("the learner has started", func(context.Context) error {
+		if !slices.ContainsFunc(r.memberList(r.members[0]), func(m etcd.Member) bool { return m.Name == joiner }) {
+			return errors.New("etcd doesn't have its name")
+		}
+		return nil
+	})
+	return command{
+		plugin: etcdMembers, args: []string{"promote", joiner, "--yes"}, takes: 2 * time.Second, joining: []string{joiner},
+		then: func() { r.succeed(join) },
+	}
+}
+
+// recovering kills all controllers except one.
+func (r *round) recovering() command {
+	survivor, start := pick(r.random, r.members), time.Now()
+	lost := r.loseQuorum(r.members, survivor)
+	r.broken = lost
+	r.forgetWritesMissingOn(survivor)
+	return command{
+		plugin: haRecover, args: []string{"--yes", "--powered-off=" + strings.Join(lost, ",")}, takes: 25 * time.Second,
+		leaving: lost, downSince: start, then: func() { r.changeEntries(lost, nil) },
+	}
+}
+
+// restoring takes a backup and destroys all controllers. Some of the three new hosts can have the name and address of an old one.
+func (r *round) restoring() command {
+	saved := r.written.list()
+	r.succeed(backingUp)
+	start, hosts := time.Now(), without(candidates, pick(r.random, candidates))
+	hosts = without(hosts, pick(r.random, hosts))
+	r.replace(r.members...)
+	r.written.keep(func(key string) bool { return slices.Contains(saved, key) })
+	r.changeEntries(without(r.members, hosts...), without(hosts, r.members...))
+	return command{
+		plugin: haRecover, args: []string{"--yes", "--from-backup=backup.tar.gz"}, takes: time.Minute,
+		leaving: r.members, joining: hosts, downSince: start,
+	}
+}
+
+// changeEntries edits the list of hosts in the cluster file.
+func (r *round) changeEntries(remove, add []string) {
+	for _, m := range r.role(add...) {
+		r.editFile("  k0s:\n", r.entry(m, true)+"  k0s:\n")
+	}
+	for _, name := range remove {
+		_, err := config.RemoveHost(r.path("cluster.yaml"), r.ssh("root", name))
+		r.must(err)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -32,9 +33,11 @@ import (
 const (
 	balancerCost   = 3 * time.Second
 	controllerCost = 10 * time.Second
-	recoveryCost   = 3 * time.Minute
 	// client-go needs this much longer to notice that an open connection no longer works.
 	openConnectionCost = 45 * time.Second
+	// A connection that opens just as an API server shuts down gets errors until k0s ends that server (k0s v1.36.3,
+	// pkg/component/controller/apiserver.go).
+	shutdownCost = 20 * time.Second
 )
 
 const (
@@ -49,6 +52,7 @@ const (
 type outage struct {
 	start time.Time
 	lasts time.Duration
+	hangs time.Duration // how much longer it lasts for open connections
 }
 
 // observation is what happened in a round.
@@ -61,10 +65,23 @@ type observation struct {
 	pauses  []outage // in which no controller accepted a write
 }
 
-// excused reports whether a fault may have caused an outage at any moment between two times.
-func (seen observation) excused(from, to time.Time) bool {
-	return slices.ContainsFunc(seen.outages, func(o outage) bool { return from.Before(o.start.Add(o.lasts)) && to.After(o.start) })
+// excused reports whether a fault may have caused an outage for a kind of request, at any moment between two times.
+func (seen observation) excused(kind apiload.Kind, from, to time.Time) bool {
+	return slices.ContainsFunc(seen.outages, func(o outage) bool {
+		if kind == apiload.KindKept || kind == apiload.KindWatch {
+			o.lasts += o.hangs
+		}
+		return from.Before(o.start.Add(o.lasts)) && to.After(o.start)
+	})
 }
+
+// said reports whether any run has printed the text.
+func (seen observation) said(text string) bool {
+	return slices.ContainsFunc(seen.runs, func(run result) bool { return strings.Contains(run.stderr+run.stdout, text) })
+}
+
+// removalAdvice matches the lines of an error that suggest removing or resetting a host.
+var removalAdvice = regexp.MustCompile(".*`(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset).*")
 
 var rules = []struct {
 	name  string
@@ -76,15 +93,21 @@ var rules = []struct {
 		}
 		return nil
 	}},
+	{"no command suggests removing a healthy host", func(r *round, seen observation) error {
+		for _, run := range seen.runs {
+			for _, line := range removalAdvice.FindAllString(run.stderr, -1) {
+				if !slices.ContainsFunc(r.broken, func(name string) bool { return mentions(line, r.host(name)) }) {
+					return errors.New(line)
+				}
+			}
+		}
+		return nil
+	}},
 	{"no acknowledged write is lost", func(r *round, _ observation) error { return r.findWrites() }},
 	{"requests only fail because of a fault", func(_ *round, seen observation) error {
 		for _, f := range seen.load.Failures {
 			sent := seen.load.Start.Add(f.At)
-			from := sent
-			if f.Kind == apiload.KindKept || f.Kind == apiload.KindWatch {
-				from = sent.Add(-openConnectionCost)
-			}
-			if !seen.excused(from, sent.Add(f.Took)) {
+			if !seen.excused(f.Kind, sent, sent.Add(f.Took)) {
 				return fmt.Errorf("%s at %s failed after %s: %w", f.Kind, sent.Format(time.StampMilli), f.Took, f.Err)
 			}
 		}
@@ -92,7 +115,7 @@ var rules = []struct {
 	}},
 	{"etcd keeps its quorum", func(_ *round, seen observation) error {
 		for _, p := range seen.pauses {
-			if end := p.start.Add(p.lasts); !seen.excused(end, end) {
+			if end := p.start.Add(p.lasts); !seen.excused(apiload.KindNew, end, end) {
 				return fmt.Errorf("no write succeeded for %s after %s", p.lasts, p.start.Format(time.TimeOnly))
 			}
 		}
@@ -101,7 +124,7 @@ var rules = []struct {
 	{"ha-status reports no problem", func(_ *round, seen observation) error { return seen.status }},
 	{"nothing is left behind", func(r *round, seen observation) error {
 		return r.withinRecoveryTime(func(ctx context.Context) error {
-			return errors.Join(r.findLeftoverMembers(seen.members), r.findLeftoverObjects(ctx, seen.runs[len(seen.runs)-1]), r.findLeftoversOnHosts(ctx, seen.members))
+			return errors.Join(r.findLeftoverMembers(seen.members), r.findLeftoverObjects(ctx), r.findLeftoversOnHosts(ctx, seen.members))
 		})
 	}},
 }
@@ -119,7 +142,7 @@ func (r *round) withinRecoveryTime(condition func(context.Context) error) error 
 // awaitStatus waits until ha-status reports no problem. If a host is broken, it has to report problems, and only about that host.
 func (r *round) awaitStatus(broken *lab.Host) error {
 	return r.withinRecoveryTime(func(ctx context.Context) error {
-		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json")
+		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--timeout=10s")
 		var status struct{ Checks []health.Row }
 		if err := json.Unmarshal([]byte(run.stdout), &status); err != nil {
 			return fmt.Errorf("%w: %s", err, run.stderr)
@@ -130,7 +153,7 @@ func (r *round) awaitStatus(broken *lab.Host) error {
 				continue
 			}
 			for _, text := range slices.Concat(row.Problems, row.Unchecked) {
-				if broken == nil || !strings.Contains(text, broken.Name()) && !strings.Contains(text, broken.Address().String()) {
+				if broken == nil || !mentions(text, broken) {
 					errs = append(errs, errors.New(text))
 				}
 			}
@@ -140,6 +163,10 @@ func (r *round) awaitStatus(broken *lab.Host) error {
 		}
 		return errors.Join(errs...)
 	})
+}
+
+func mentions(text string, h *lab.Host) bool {
+	return regexp.MustCompile(`\b(` + h.Name() + `|` + regexp.QuoteMeta(h.Address().String()) + `)\b`).MatchString(text)
 }
 
 func (r *round) expectProblem(name string) {
@@ -169,7 +196,7 @@ func (r *round) findLeftoverMembers(members []string) error {
 }
 
 // findLeftoverObjects looks for join tokens, and for a Lease that a command still holds.
-func (r *round) findLeftoverObjects(ctx context.Context, last result) error {
+func (r *round) findLeftoverObjects(ctx context.Context) error {
 	tokens, err := r.api().Client.CoreV1().Secrets(metav1.NamespaceSystem).List(ctx,
 		metav1.ListOptions{FieldSelector: "type=" + string(corev1.SecretTypeBootstrapToken)})
 	if err != nil {
@@ -180,20 +207,26 @@ func (r *round) findLeftoverObjects(ctx context.Context, last result) error {
 			return fmt.Errorf("the Secret %s", token.Name)
 		}
 	}
-	// If ha-eject is killed after its last change, the next run doesn't take the Lease, so it has to expire.
-	return r.api().CheckOperation(ctx, func(string) bool { return last.code != 0 })
+	return r.api().CheckOperation(ctx, func(string) bool { return false })
 }
 
 // findLeftoversOnHosts looks for locks, tokens and temporary files. Hosts that aren't controllers must not run k0s.
 func (r *round) findLeftoversOnHosts(ctx context.Context, members []string) error {
 	for _, h := range r.Hosts() {
+		if slices.Contains(r.broken, h.Name()) && slices.Contains(without(r.members, members...), h.Name()) {
+			continue // the command may not have been able to clean it
+		}
 		search := `for lock in /run/kubectl-ha/{control-plane,operation}.lock; do ! test -e $lock || flock -n $lock true || echo $lock; done
 			grep -slv '^#' /etc/k0s/*.token
 			ls -d /etc/{k0s,haproxy}/*{.part-,.former,-candidate,-unconfirmed}* /usr/local/bin/k0s.* 2>/dev/null; `
 		if !slices.Contains(members, h.Name()) {
 			search += "pgrep -l 'k0s|etcd|kube|containerd'; "
 		}
-		if found, _ := h.Exec(ctx, search, nil); found != "" { // a host without power has no leftovers
+		found, err := h.Exec(ctx, search+"true", nil)
+		if err != nil {
+			return err
+		}
+		if found != "" {
 			return fmt.Errorf("%s: %s", h.Name(), found)
 		}
 	}
@@ -204,6 +237,19 @@ func (r *round) findLeftoversOnHosts(ctx context.Context, members []string) erro
 type ledger struct {
 	sync.Mutex
 	keys []string
+}
+
+func (l *ledger) list() []string {
+	l.Lock()
+	defer l.Unlock()
+	return slices.Clone(l.keys)
+}
+
+// keep forgets all writes for which the function returns false.
+func (l *ledger) keep(kept func(key string) bool) {
+	l.Lock()
+	defer l.Unlock()
+	l.keys = slices.DeleteFunc(l.keys, func(key string) bool { return !kept(key) })
 }
 
 const ledgerPrefix = "endurance-"
@@ -217,7 +263,9 @@ func (r *round) startClients() (stop func() (apiload.Report, []outage)) {
 	_, err = r.api().Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Create(r.t.Context(),
 		&corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name}}, metav1.CreateOptions{})
 	r.must(err)
-	load, err := apiload.Start(r.t.Context(), lightLoad(config))
+	requests := apiload.Defaults(config)
+	requests.NewConnections, requests.FarConnections, requests.ClientRate = 3, 2, 2 // leaves CPU time for five controllers
+	load, err := apiload.Start(r.t.Context(), requests)
 	r.must(err)
 
 	var pauses []outage
@@ -226,7 +274,7 @@ func (r *round) startClients() (stop func() (apiload.Report, []outage)) {
 		r.written.Lock()
 		defer r.written.Unlock()
 		if pause := time.Since(last); pause > maxPause {
-			pauses = append(pauses, outage{last, pause})
+			pauses = append(pauses, outage{start: last, lasts: pause})
 		}
 		r.written.keys, last = append(r.written.keys, keys...), time.Now()
 	}
@@ -235,7 +283,7 @@ func (r *round) startClients() (stop func() (apiload.Report, []outage)) {
 	for i, controller := range candidates {
 		direct := rest.CopyConfig(config)
 		direct.Host, direct.Timeout = "https://"+r.host(controller).Address().String()+":6443", 2*time.Second
-		direct.QPS, direct.Burst = 1.5, 1
+		direct.QPS, direct.Burst = 1.2, 1
 		direct.NextProtos = []string{"http/1.1"} // opens a new connection after a timeout
 		client, err := kubernetes.NewForConfig(direct)
 		r.must(err)
@@ -280,9 +328,7 @@ func (r *round) findWrites() error {
 func (r *round) forgetWritesMissingOn(survivor string) {
 	stored, err := r.etcd(survivor).Get(r.t.Context(), fmt.Sprint("/registry/configmaps/kube-system/", ledgerPrefix, r.number), clientv3.WithSerializable())
 	r.must(err)
-	r.written.Lock()
-	defer r.written.Unlock()
-	r.written.keys = slices.DeleteFunc(r.written.keys, func(key string) bool {
-		return strings.HasPrefix(key, fmt.Sprintf("w%d.", r.number)) && !bytes.Contains(stored.Kvs[0].Value, []byte(key))
+	r.written.keep(func(key string) bool {
+		return !strings.HasPrefix(key, fmt.Sprintf("w%d.", r.number)) || bytes.Contains(stored.Kvs[0].Value, []byte(key))
 	})
 }

@@ -14,8 +14,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 )
 
 var (
@@ -34,14 +32,16 @@ func TestEndurance(t *testing.T) {
 	seed := cmp.Or(*seed, 1+rand.Uint64N(1e6))
 	t.Logf("to repeat this run: make endurance SEED=%d", seed)
 	s := newSite(t, "guide", "cp4", "cp5", secondBalancer)
-	s.write(clusterFile{members: controllerWorker(guide...), balancers: balancers, address: s.virtualAddress(), more: []string{s.askForSyncer("")}})
+	pods := seed%2 == 0 // without kubelets, the test needs less CPU time
+	role := map[bool]func(...string) []member{true: controllerWorker, false: controller}[pods]
+	s.write(clusterFile{members: role(guide...), balancers: balancers, address: s.virtualAddress(), more: []string{s.askForSyncer("")}})
 	s.editFile("api: {", "api: {extraArgs: {event-ttl: 1h}, ")
 	s.mustInit()
 	s.checkUpdated()
-	simulated := s.simulated()
-	if simulated { // otherwise, the syncer's pods are running
+	localSyncer := !pods || s.simulated() // otherwise, its pods are running
+	if localSyncer {
 		s.syncerKey()
-		(&syncerRig{site: s, whole: s, folder: s.serviceAccount()}).start("one")
+		s.startSyncer(s.serviceAccount(), "one", (&syncerRig{site: s}).balancersFlag(), "--resync=10s")
 	}
 
 	members, written, start := guide, &ledger{}, time.Now()
@@ -49,8 +49,8 @@ func TestEndurance(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, number))
 		op, f := choose(random, len(members))
 		t.Run(fmt.Sprintf("%d %s, %s", number, op.name, f.name), func(t *testing.T) {
-			r := &round{site: s.in(t), random: random, number: number, members: members, written: written}
-			if simulated {
+			r := &round{site: s.in(t), random: random, number: number, members: members, role: role, written: written}
+			if localSyncer {
 				r.serviceAccount() // its token expires after an hour
 			}
 			members = r.play(op, f)
@@ -63,7 +63,7 @@ func TestEndurance(t *testing.T) {
 func choose(random *rand.Rand, controllers int) (operation, fault) {
 	for {
 		op, f := pick(random, operations), pick(random, faults)
-		if op.from <= controllers && controllers <= op.to && (op.notWithHostFaults == "" || f.on == nil) {
+		if op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f)) {
 			return op, f
 		}
 	}
@@ -71,16 +71,14 @@ func choose(random *rand.Rand, controllers int) (operation, fault) {
 
 func pick[T any](random *rand.Rand, list []T) T { return list[random.IntN(len(list))] }
 
-func without(list []string, names ...string) []string {
-	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(names, name) })
-}
-
 // round is one operation with one fault. Its choices only depend on the seed, not on what the hosts do.
 type round struct {
 	*site
 	random  *rand.Rand
 	number  uint64
 	members []string // the controllers before the operation
+	broken  []string // the hosts that it has broken
+	role    func(names ...string) []member
 	written *ledger
 }
 
@@ -100,11 +98,14 @@ func (r *round) play(op operation, f fault) []string {
 	if !slices.ContainsFunc(seen.runs, completed) {
 		seen.runs = append(seen.runs, r.execute(r.t.Context(), c))
 	}
-	if c.plugin == haRecover { // it leaves the lost hosts in the file, because they're usually reinstalled
-		for _, name := range c.leaving {
-			_, err := config.RemoveHost(r.path("cluster.yaml"), r.ssh("root", name))
-			r.must(err)
-		}
+	if !c.downSince.IsZero() {
+		seen.outages = append(seen.outages, outage{c.downSince, time.Since(c.downSince), openConnectionCost})
+	}
+	if c.then != nil {
+		c.then()
+	}
+	if seen.said("continuing without this load balancer") { // the warning asks for this
+		r.succeed(command{plugin: haInit})
 	}
 	seen.status = r.awaitStatus(nil)
 	seen.load, seen.pauses = stopClients()
@@ -115,8 +116,8 @@ func (r *round) play(op operation, f fault) []string {
 			r.t.Errorf("broken rule: %s: %v", rule.name, err)
 		}
 	}
-	if !r.t.Failed() && len(c.leaving) > 0 {
-		r.replace(c.leaving...) // so that they can join again
+	if gone := without(r.members, seen.members...); !r.t.Failed() && len(gone) > 0 {
+		r.replace(gone...) // so that they can join again
 	}
 	return seen.members
 }
@@ -130,10 +131,14 @@ func (r *round) execute(ctx context.Context, c command) result {
 	return result
 }
 
-// completed reports whether a run has left nothing to do. If ha-eject is killed after its last change, the next run no longer finds the host.
-func completed(run result) bool {
-	return run.code == 0 || strings.Contains(run.stderr, "may have been removed already")
+// succeed runs a command that has no reason to fail.
+func (r *round) succeed(c command) {
+	if !completed(r.execute(r.t.Context(), c)) {
+		r.t.Fatal("broken rule: a command succeeds without a fault")
+	}
 }
+
+func completed(run result) bool { return run.code == 0 }
 
 // moment returns a random duration that's shorter than the command usually takes.
 func (r *round) moment(c command) time.Duration {

@@ -69,7 +69,7 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		outdated := s.etcdList(0).follower()
 		s.isolate(outdated)
-		recent := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == outdated })[0]
+		recent := without(all, outdated)[0]
 		lost := s.loseQuorum(all, recent, outdated)
 		s.recoverFrom(recent, lost, func() { s.heal(outdated) })
 		s.checkServers(loadBalancer, recent, outdated)

@@ -6,11 +6,11 @@ package e2e
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -102,6 +102,7 @@ func (s *site) in(t *testing.T) *site { return &site{Lab: s.Lab, t: t, dir: s.di
 // keepLogs saves the hosts' logs in bin/e2e-logs.
 func (s *site) keepLogs(ctx context.Context) {
 	for _, h := range s.Hosts() {
+		_ = h.Thaw(ctx) // fails unless it's frozen
 		out, err := h.Exec(ctx, "journalctl -q --no-pager 2>&1 | tail -c 1000000", nil)
 		if err != nil {
 			out += err.Error()
@@ -178,8 +179,7 @@ func (s *site) run(ctx context.Context, plugin string, args ...string) result {
 	start := time.Now()
 	err := command.Run()
 	r := result{stdout: stdout.String(), stderr: stderr.String(), took: time.Since(start)}
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
+	if command.ProcessState == nil {
 		s.t.Fatalf("running the plugin: %v", err)
 	}
 	r.code = command.ProcessState.ExitCode()
@@ -226,6 +226,11 @@ func (s *site) eventually(what string, condition func(context.Context) error) {
 	if err := kube.Wait(ctx, 200*time.Millisecond, condition); err != nil {
 		s.t.Fatalf("waiting until %s: %v", what, err)
 	}
+}
+
+// without returns a copy of the list without these names.
+func without(list []string, names ...string) []string {
+	return slices.DeleteFunc(slices.Clone(list), func(name string) bool { return slices.Contains(names, name) })
 }
 
 func absolute(t *testing.T, path string) string {

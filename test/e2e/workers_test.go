@@ -89,7 +89,7 @@ func TestWorkers(t *testing.T) {
 	run("eject", func(s *site) {
 		s.eject(0, first, "--dry-run")
 		if r := s.killedEverywhere(haEject, nil, first, "--yes"); r.code != 0 {
-			s.says(r, "removed already")
+			s.t.Errorf("exit code %d", r.code)
 		}
 		s.checkClean(first)
 		s.byKubeconfig(haEject, 0, second, "--yes")

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -157,14 +158,9 @@ func portTaken(where string, port int, process, by string) error {
 // CheckRoutes checks that hosts can reach each other's ports. A refused connection is fine, because it shows that no firewall
 // blocks the port.
 func (op *Operation) CheckRoutes(ctx context.Context) []error {
-	type route struct {
-		from  machine.Conn
-		to    string
-		guess string // the host, if the file doesn't contain its address
-	}
 	var routes []route
 	toController := func(from machine.Conn, m *controlplane.Controller, port int) {
-		r := route{from: from, to: netip.AddrPortFrom(m.Address, uint16(port)).String()}
+		r := route{from: from, target: m.Conn, to: netip.AddrPortFrom(m.Address, uint16(port)).String()}
 		if m.Entry.Address() != m.Address.String() {
 			r.guess = m.Conn.Name()
 		}
@@ -217,23 +213,35 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 			}
 		}
 	}
-	return machine.Problems(host.Each(ctx, routes, 4*op.Settings.Parallel, func(ctx context.Context, r route) error {
-		ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
-		defer cancel()
-		conn, err := r.from.DialContext(ctx, "tcp", r.to)
-		if err == nil {
-			return conn.Close()
+	return machine.Problems(host.Each(ctx, routes, 4*op.Settings.Parallel, func(ctx context.Context, r route) error { return r.check(ctx) }))
+}
+
+// route is a connection that a host has to be able to open.
+type route struct {
+	from   machine.Conn
+	to     string
+	target machine.Conn // the host with that address; may be nil
+	guess  string       // the host, if the file doesn't contain its address
+}
+
+func (r route) check(ctx context.Context) error {
+	dialing, cancel := context.WithTimeout(ctx, machine.DialTimeout)
+	defer cancel()
+	conn, err := r.from.DialContext(dialing, "tcp", r.to)
+	if err == nil {
+		return conn.Close()
+	}
+	if machine.ConnectionRefused(err) {
+		return nil
+	}
+	for _, h := range []machine.Conn{r.from, cmp.Or(r.target, r.from)} { // either may have failed since the inspection
+		if _, err := h.Output(ctx, "true", nil); errors.Is(err, host.ErrDisconnected) {
+			return fmt.Errorf("%s: %w", h.Name(), host.ErrDisconnected)
 		}
-		if machine.ConnectionRefused(err) {
-			return nil
-		}
-		if errors.Is(err, host.ErrDisconnected) {
-			return fmt.Errorf("%s: %w", r.from.Name(), host.ErrDisconnected)
-		}
-		if r.guess != "" {
-			return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, or allow that in the "+
-				"firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)
-		}
-		return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)", r.from.Name(), r.to, err)
-	}))
+	}
+	if r.guess != "" {
+		return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, or allow that in the "+
+			"firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)
+	}
+	return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)", r.from.Name(), r.to, err)
 }

@@ -227,6 +227,8 @@ func TestCheckRoutes(t *testing.T) {
 		"root@10.10.4.10:22: it can't connect to 10.10.2.2:6443",
 		"root@10.10.20.2:22: it can't connect to 10.10.4.10:8132",
 	)
+	w.Hosts["10.10.2.2"].Fail["run true"] = host.ErrDisconnected
+	machinetest.ExpectProblems(t, inspected(t, w, nil, nil).CheckRoutes(t.Context()), ":2380", "ops@10.10.2.2:22: connection lost", ":8132")
 	// The file doesn't have the second controller's own address.
 	w.Hosts["10.10.1.2"].State.Addresses = []netip.Addr{netip.MustParseAddr("192.168.0.2")}
 	w.Hosts["10.10.0.2"].Dial = unreachable("192.168.0.2:2380")

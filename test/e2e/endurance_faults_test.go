@@ -78,11 +78,11 @@ func clock(offset time.Duration) action {
 	return func(h *lab.Host, ctx context.Context) error { return h.ShiftClock(ctx, offset) }
 }
 
-// killed kills the command at a random moment, and runs it again at once.
+// killed kills the command at a random moment, and runs it again at once. Later runs get more time, so that they reach later steps.
 func killed(times int) func(*round, command) []result {
 	return func(r *round, c command) (runs []result) {
 		for len(runs) < times && !slices.ContainsFunc(runs, completed) {
-			ctx, cancel := context.WithTimeout(r.t.Context(), 2*r.moment(c)/time.Duration(times+1))
+			ctx, cancel := context.WithTimeout(r.t.Context(), r.moment(c)*time.Duration(len(runs)+1)/time.Duration(times))
 			run := r.execute(ctx, c)
 			cancel()
 			if runs = append(runs, run); run.code > 0 {

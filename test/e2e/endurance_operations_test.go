@@ -39,7 +39,7 @@ type command struct {
 func hostFaults(f fault) bool { return f.on != nil }
 
 var operations = []operation{
-	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 3 * time.Second})},
+	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 8 * time.Second})},
 	{name: "ha-join", from: 3, to: 4, prepare: func(r *round) command {
 		joiner := r.spare()
 		return command{plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner}}
@@ -60,7 +60,7 @@ var operations = []operation{
 	}},
 	{name: "ha-backup", from: 3, to: 5, prepare: always(backingUp)},
 	{name: "etcd-members", from: 3, to: 5, prepare: func(r *round) command {
-		return command{plugin: etcdMembers, takes: time.Second, stops: 1, args: pick(r.random, [][]string{
+		return command{plugin: etcdMembers, takes: 3 * time.Second, stops: 1, args: pick(r.random, [][]string{
 			nil, {"defrag", "--yes"}, {"move-leader", "--yes"}, {"snapshot", fmt.Sprint(r.number, ".db")}, {"alarms", "disarm", "--yes"},
 		})}
 	}},
@@ -85,7 +85,7 @@ var operations = []operation{
 	}},
 }
 
-var backingUp = command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 2 * time.Second}
+var backingUp = command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 6 * time.Second}
 
 func always(c command) func(*round) command { return func(*round) command { return c } }
 
@@ -104,7 +104,7 @@ func (r *round) replacing(name string) command {
 
 // removingLearner adds a learner that never starts, like a failed join.
 func (r *round) removingLearner() command {
-	c := command{plugin: etcdMembers, takes: 2 * time.Second}
+	c := command{plugin: etcdMembers, takes: 4 * time.Second}
 	client, peer := r.etcd(r.members[0]), "https://"+r.host(r.spare()).Address().String()+":2380"
 	r.eventually("etcd accepts a learner", func(ctx context.Context) error {
 		added, err := client.MemberAddAsLearner(ctx, []string{peer})
@@ -128,7 +128,7 @@ func (r *round) promotingLearner() command {
 		return nil
 	})
 	return command{
-		plugin: etcdMembers, args: []string{"promote", joiner, "--yes"}, takes: 2 * time.Second, joining: []string{joiner},
+		plugin: etcdMembers, args: []string{"promote", joiner, "--yes"}, takes: 4 * time.Second, joining: []string{joiner},
 		then: func() { r.succeed(join) },
 	}
 }

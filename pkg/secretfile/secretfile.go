@@ -2,6 +2,7 @@
 package secretfile
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -9,18 +10,23 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"strings"
 )
 
 // Write creates or replaces a file. The content comes from the function write. It goes to a temporary file first, which Write renames
-// when it's complete and on disk. So if there's an error, an existing file stays.
+// when it's complete and on disk. So if there's an error, an existing file stays. If another call for the same file starts
+// meanwhile, this one fails.
 func Write(path string, write func(io.Writer) error) error {
-	part := path + ".part"
+	part := path + partInfix + rand.Text()
 	err := checkRegular(path)
 	if err == nil {
+		removeParts(path)
 		err = writePart(part, write)
 	}
 	if err == nil {
-		err = os.Rename(part, path)
+		if err = os.Rename(part, path); errors.Is(err, fs.ErrNotExist) {
+			err = errors.New("another command has started to write the same file: choose another name")
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", path, errors.Join(err, removeIfExists(part)))
@@ -29,6 +35,18 @@ func Write(path string, write func(io.Writer) error) error {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	return nil
+}
+
+const partInfix = ".kubectl-ha-part-"
+
+// removeParts removes the temporary files of killed runs. It ignores errors, because such files don't affect this run.
+func removeParts(path string) {
+	entries, _ := os.ReadDir(filepath.Dir(path))
+	for _, entry := range entries {
+		if strings.HasPrefix(entry.Name(), filepath.Base(path)+partInfix) {
+			_ = os.Remove(filepath.Join(filepath.Dir(path), entry.Name()))
+		}
+	}
 }
 
 // checkRegular returns an error if the path exists, but isn't a regular file. Write would replace a device such as /dev/null.
@@ -42,9 +60,6 @@ func checkRegular(path string) error {
 
 // writePart always creates a new file, because other users may be able to read one that already exists.
 func writePart(path string, write func(io.Writer) error) error {
-	if err := removeIfExists(path); err != nil {
-		return err
-	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

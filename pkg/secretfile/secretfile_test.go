@@ -11,7 +11,7 @@ import (
 func TestWrite(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "secret")
-	if err := os.WriteFile(path+".part", []byte("leftover of a killed run"), 0o666); err != nil {
+	if err := os.WriteFile(path+partInfix+"1", []byte("leftover of a killed run"), 0o666); err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"whole", "newer"} {
@@ -49,5 +49,21 @@ func TestWriteReplacesOnlyRegularFiles(t *testing.T) {
 	}
 	if info, err := os.Stat(os.DevNull); err != nil || info.Mode().IsRegular() {
 		t.Errorf("%s is now a regular file: %v", os.DevNull, err)
+	}
+}
+
+func TestWriteNeverUsesTheIncompleteFileOfAnotherCall(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "backup")
+	started, proceed, ended := make(chan struct{}), make(chan struct{}), make(chan error)
+	first := Write(path, func(io.Writer) error {
+		go func() {
+			ended <- Write(path, func(io.Writer) error { close(started); <-proceed; return nil })
+		}()
+		<-started
+		return nil
+	})
+	close(proceed)
+	if second := <-ended; first == nil || second != nil {
+		t.Errorf("only the second call can succeed: got %v and %v", first, second)
 	}
 }

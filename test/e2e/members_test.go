@@ -13,6 +13,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -271,7 +272,7 @@ func (s *site) membersSnapshot() {
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
 		s.t.Errorf("mode %v, %v", info.Mode(), err)
 	}
-	if _, err := os.Stat(file + ".part"); err == nil {
+	if parts, _ := filepath.Glob(file + ".*"); len(parts) > 0 {
 		s.t.Error("the partial file still exists")
 	}
 	s.etcdMembers(3, "snapshot", file) // the file exists, and there's no terminal for a prompt

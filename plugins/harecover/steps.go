@@ -31,9 +31,9 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		controlplane.Start("Start k0s on the survivor", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of the other controllers", cp),
-		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
-		finish("Mark the recovery as complete", cp),
+		finish("Mark the survivor as recovered", cp),
+		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
 		operation.Verify("verify", "Verify the control plane", s, r.checkAPI(op)),
 	}
 }
@@ -221,7 +221,7 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 	}
 }
 
-// finish removes the mark that makes the next run continue an interrupted recovery.
+// finish removes the mark that makes the next run continue an interrupted recovery. Excluded controllers keep theirs until they're reset.
 func finish(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error {
 		return machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {

@@ -16,6 +16,8 @@ type candidate struct {
 	// index is the last log entry that its etcd knows to be committed.
 	index uint64
 	role  string // from an interrupted recovery
+	// awaits has the SSH addresses of controllers that an interrupted recovery was adding to this one.
+	awaits []string
 }
 
 // data is the state of a controller's etcd data.
@@ -32,6 +34,8 @@ const (
 const (
 	roleSurvivor = "survivor"
 	roleExcluded = "excluded"
+	// roleAwaiting marks the survivor once it works again. It's followed by the SSH addresses of the controllers that still have to join.
+	roleAwaiting = "awaiting "
 )
 
 // choose returns the index of the candidate with the most recent data. If there's a better way to get the quorum back, or no data, it returns

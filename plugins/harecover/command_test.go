@@ -112,3 +112,23 @@ func TestRestoreContinuesAnInterruptedRun(t *testing.T) {
 		}
 	}
 }
+
+func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2")
+	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
+	other := cp.Controllers[1]
+	if err := finish("", cp, other).Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	d, err := diagnose(t.Context(), cp, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d.interrupted() {
+		t.Error("it would repeat the steps, and delete the objects of the joining controller")
+	}
+	if awaited := d.awaited(cp.Controllers); len(awaited) != 1 || awaited[0] != other {
+		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), other.Address)
+	}
+}

@@ -54,6 +54,9 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, now time.Time)
 			return err
 		}
 		c := candidate{name: m.Name(), role: role}
+		if addresses, found := strings.CutPrefix(role, roleAwaiting); found {
+			c.role, c.awaits = "", strings.Fields(addresses) // if the quorum is lost again, this host is like any other
+		}
 		finding := "no etcd data"
 		view, responds := d.state.Views[m.MemberID()]
 		switch {
@@ -119,9 +122,16 @@ func age(ctx context.Context, client controlplane.Etcd, now time.Time) string {
 	return fmt.Sprintf("from %s, %s ago", last.Local().Format(time.DateTime), now.Sub(last).Round(time.Second))
 }
 
-// interrupted reports whether an earlier recovery hasn't finished.
+// interrupted reports whether an earlier recovery ended before the other controllers could begin to join.
 func (d diagnosis) interrupted() bool {
 	return slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.role != "" })
+}
+
+// awaited returns the reachable controllers that an earlier recovery was adding when it ended.
+func (d diagnosis) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {
+	return slices.DeleteFunc(slices.Clone(controllers), func(m *controlplane.Controller) bool {
+		return !slices.ContainsFunc(d.candidates, func(c candidate) bool { return slices.Contains(c.awaits, m.Entry.Conn.Address()) })
+	})
 }
 
 // plan decides how to recover the control plane. Afterwards, cp only consists of the remaining members.
@@ -142,7 +152,7 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 		}
 	}
 	for i, m := range cp.Controllers {
-		if m != r.survivor && (!r.formed || d.candidates[i].role == roleExcluded) {
+		if m != r.survivor && (!r.formed || d.candidates[i].role == roleExcluded || d.candidates[i].data == missing) {
 			r.others = append(r.others, m)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -61,16 +62,7 @@ func (o *Options) Run(ctx context.Context) error {
 		// The kubeconfig that the user has still works, unless the address has changed.
 		return o.run(ctx, "ha-init", append(o.forward(), "--yes", "--write-kubeconfig=")...)
 	}
-	joining, err := o.recover(ctx)
-	if err != nil || len(joining) == 0 {
-		return err
-	}
-	fmt.Fprintf(o.ErrOut, "Adding %s.\n", strings.Join(joining, ", "))
-	if err := o.run(ctx, "ha-join", append(o.forward(), joining...)...); err != nil {
-		return fmt.Errorf("the control plane works again, but adding the other controllers failed: %w. To try again, run: %s", err,
-			o.WithClusterFlags("kubectl ha-join")+" "+strings.Join(joining, " "))
-	}
-	return nil
+	return o.recover(ctx)
 }
 
 // forward returns the flags that also apply to the other commands that this one runs.
@@ -85,29 +77,32 @@ func (o *Options) forward() []string {
 	return args
 }
 
-// recover makes the control plane work again with one controller. It returns the controllers that can join it.
-func (o *Options) recover(ctx context.Context) (joining []string, err error) {
+// recover makes the control plane work again with one controller, and adds the other reachable ones.
+func (o *Options) recover(ctx context.Context) error {
 	o.ConnectTimeout = 5 * time.Second
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer op.Close()
 	if len(op.ControlPlane.Controllers) == 0 {
-		return nil, cli.Preflight(op.Problems())
+		return cli.Preflight(op.Problems())
 	}
 	d, err := awaitDiagnosis(ctx, op.ControlPlane, o.now())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if d.state.HasQuorum() && !d.interrupted() {
+		if joining := d.awaited(op.ControlPlane.Controllers); len(joining) > 0 {
+			return o.join(ctx, op, joining)
+		}
 		o.explain(op, d)
 		op.ReleaseLeftoverLease(ctx)
-		return nil, nil
+		return nil
 	}
 	r, err := d.plan(ctx, op, o.now())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	connector := o.Connector(op.Settings.Report)
 	connector.Timeout = time.Second
@@ -118,13 +113,27 @@ func (o *Options) recover(ctx context.Context) (joining []string, err error) {
 		return r.checkLost(ctx, machine.ConnectBy(connector))
 	}
 	err = op.Run(ctx, steps(op, r), confirm, func(out io.Writer, result step.Result) { o.summary(out, r, result) })
-	if err != nil || o.DryRun != "none" {
-		return nil, err
+	if err != nil || o.DryRun != "none" || len(r.others) == 0 {
+		return err
 	}
-	for _, m := range r.others {
-		joining = append(joining, m.Entry.Conn.Address())
+	return o.join(ctx, op, r.others)
+}
+
+// join adds controllers to the recovered control plane, which completes the recovery.
+func (o *Options) join(ctx context.Context, op *operation.Operation, joining []*controlplane.Controller) error {
+	if err := op.Settings.Report.Close(); err != nil { // ha-join shows its own progress
+		return err
 	}
-	return joining, nil
+	addresses := sshAddresses(joining)
+	if o.DryRun != "none" {
+		return o.run(ctx, "ha-join", slices.Concat(o.forward(), addresses, []string{"--dry-run=" + o.DryRun})...)
+	}
+	fmt.Fprintf(o.ErrOut, "Adding %s.\n", strings.Join(addresses, ", "))
+	if err := o.run(ctx, "ha-join", append(o.forward(), addresses...)...); err != nil {
+		return fmt.Errorf("the control plane works again, but adding the other controllers failed: %w\nTo try again, run: %s", err,
+			o.WithClusterFlags(commandName))
+	}
+	return markAll(ctx, op.ControlPlane, "")
 }
 
 // explain prints why there's nothing to recover, and what to do instead.

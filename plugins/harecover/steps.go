@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -32,7 +33,7 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of the other controllers", cp),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
-		finish("Mark the survivor as recovered", cp),
+		finish("Mark the survivor as recovered", cp, r.others...),
 		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
 		operation.Verify("verify", "Verify the control plane", s, r.checkAPI(op)),
 	}
@@ -221,13 +222,28 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 	}
 }
 
-// finish removes the mark that makes the next run continue an interrupted recovery. Excluded controllers keep theirs until they're reset.
-func finish(title string, cp *controlplane.ControlPlane) step.Step {
-	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error {
-		return machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-			return m.K0s.MarkRecovery(ctx, "")
-		})
-	}}
+// finish replaces the mark that makes the next run repeat these steps. If controllers are joining, the next run only continues with that.
+// Excluded controllers keep their mark until they're reset.
+func finish(title string, cp *controlplane.ControlPlane, joining ...*controlplane.Controller) step.Step {
+	role := ""
+	if len(joining) > 0 {
+		role = roleAwaiting + strings.Join(sshAddresses(joining), " ")
+	}
+	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error { return markAll(ctx, cp, role) }}
+}
+
+func markAll(ctx context.Context, cp *controlplane.ControlPlane, role string) error {
+	return machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+		return m.K0s.MarkRecovery(ctx, role)
+	})
+}
+
+func sshAddresses(controllers []*controlplane.Controller) []string {
+	addresses := make([]string, len(controllers))
+	for i, m := range controllers {
+		addresses[i] = m.Entry.Conn.Address()
+	}
+	return addresses
 }
 
 func isMember(object kube.EtcdMember, members []etcd.Member) bool {

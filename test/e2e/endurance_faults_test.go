@@ -111,7 +111,9 @@ func (r *round) race(c command) []result {
 func (r *round) breakHost(f fault, c command) ([]result, []outage) {
 	unused := without(candidates, slices.Concat(r.members, c.joining)...)
 	h := r.host(pick(r.random, without(f.on, unused...)))
-	r.broken = append(r.broken, h.Name())
+	if !f.harmless {
+		r.broken = append(r.broken, h.Name())
+	}
 	after, lasts := r.moment(c), time.Duration(5+r.random.IntN(20))*time.Second
 	stays := slices.Contains(without(r.members, c.leaving...), h.Name())
 	needed := stays && !f.harmless && etcd.Tolerates(len(r.members)) <= c.stops

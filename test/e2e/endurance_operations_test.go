@@ -74,12 +74,16 @@ var operations = []operation{
 		}
 		return command{plugin: haStatus, args: []string{"--wait=30s"}, takes: 5 * time.Second}
 	}},
-	{name: "ha-recover", from: 3, to: 5, notWith: hostFaults, prepare: (*round).recovering},
+	{name: "ha-recover", from: 3, to: 5, notWith: hostFaults, prepare: func(r *round) command { return r.recovering(pick(r.random, r.members)) }},
+	{name: "ha-recover with two survivors", from: 4, to: 5, notWith: hostFaults, prepare: func(r *round) command {
+		first := pick(r.random, r.members)
+		return r.recovering(first, pick(r.random, without(r.members, first)))
+	}},
 	{name: "ha-recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
 		return hostFaults(f) || f.name == twoCommands // ha-init would create a new cluster on the empty hosts
 	}},
-	{name: "add controllers after a recovery", from: 1, to: 1, notWith: hostFaults, prepare: func(r *round) command {
-		joiners := without(candidates, r.members...)[:2]
+	{name: "add controllers after a recovery", from: 1, to: 2, notWith: hostFaults, prepare: func(r *round) command {
+		joiners := without(candidates, r.members...)[:3-len(r.members)]
 		r.changeEntries(nil, joiners)
 		return command{plugin: pick(r.random, []string{haInit, haJoin}), takes: 45 * time.Second, joining: joiners}
 	}},
@@ -133,26 +137,26 @@ func (r *round) promotingLearner() command {
 	}
 }
 
-// recovering kills all controllers except one.
-func (r *round) recovering() command {
-	survivor, start := pick(r.random, r.members), time.Now()
-	lost := r.loseQuorum(r.members, survivor)
+// recovering kills all controllers except the survivors.
+func (r *round) recovering(survivors ...string) command {
+	start := time.Now()
+	lost := r.loseQuorum(r.members, survivors...)
 	r.broken = lost
-	r.forgetWritesMissingOn(survivor)
+	r.forgetWritesMissingOn(survivors)
 	return command{
-		plugin: haRecover, args: []string{"--yes", "--powered-off=" + strings.Join(lost, ",")}, takes: 25 * time.Second,
-		leaving: lost, downSince: start, then: func() { r.changeEntries(lost, nil) },
+		plugin: haRecover, args: []string{"--yes", "--powered-off=" + strings.Join(lost, ",")},
+		takes: time.Duration(len(survivors)) * 25 * time.Second, leaving: lost, downSince: start, then: func() { r.changeEntries(lost, nil) },
 	}
 }
 
 // restoring takes a backup and destroys all controllers. Some of the three new hosts can have the name and address of an old one.
 func (r *round) restoring() command {
-	saved := r.written.list()
+	saved := r.written.all()
 	r.succeed(backingUp)
 	start, hosts := time.Now(), without(candidates, pick(r.random, candidates))
 	hosts = without(hosts, pick(r.random, hosts))
 	r.replace(r.members...)
-	r.written.keep(func(key string) bool { return slices.Contains(saved, key) })
+	r.written.keep(saved.Has)
 	r.changeEntries(without(r.members, hosts...), without(hosts, r.members...))
 	return command{
 		plugin: haRecover, args: []string{"--yes", "--from-backup=backup.tar.gz"}, takes: time.Minute,

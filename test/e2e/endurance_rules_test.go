@@ -19,6 +19,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
@@ -33,6 +34,7 @@ import (
 const (
 	balancerCost   = 3 * time.Second
 	controllerCost = 10 * time.Second
+	quorumCost     = 3 * time.Minute // from the start of the run that completes the recovery
 	// client-go needs this much longer to notice that an open connection no longer works.
 	openConnectionCost = 45 * time.Second
 	// A connection that opens just as an API server shuts down gets errors until k0s ends that server (k0s v1.36.3,
@@ -218,7 +220,7 @@ func (r *round) findLeftoversOnHosts(ctx context.Context, members []string) erro
 		}
 		search := `for lock in /run/kubectl-ha/{control-plane,operation}.lock; do ! test -e $lock || flock -n $lock true || echo $lock; done
 			grep -slv '^#' /etc/k0s/*.token
-			ls -d /etc/{k0s,haproxy}/*{.part-,.former,-candidate,-unconfirmed}* /usr/local/bin/k0s.* 2>/dev/null; `
+			ls -d /etc/{k0s,haproxy}/*{.part-,.former,-candidate,-unconfirmed,.recovery}* /usr/local/bin/k0s.* 2>/dev/null; `
 		if !slices.Contains(members, h.Name()) {
 			search += "pgrep -l 'k0s|etcd|kube|containerd'; "
 		}
@@ -239,10 +241,10 @@ type ledger struct {
 	keys []string
 }
 
-func (l *ledger) list() []string {
+func (l *ledger) all() sets.Set[string] {
 	l.Lock()
 	defer l.Unlock()
-	return slices.Clone(l.keys)
+	return sets.New(l.keys...)
 }
 
 // keep forgets all writes for which the function returns false.
@@ -325,10 +327,14 @@ func (r *round) findWrites() error {
 }
 
 // forgetWritesMissingOn removes the writes from the ledger that only lost controllers had.
-func (r *round) forgetWritesMissingOn(survivor string) {
-	stored, err := r.etcd(survivor).Get(r.t.Context(), fmt.Sprint("/registry/configmaps/kube-system/", ledgerPrefix, r.number), clientv3.WithSerializable())
-	r.must(err)
+func (r *round) forgetWritesMissingOn(survivors []string) {
+	var stored []byte
+	for _, name := range survivors {
+		response, err := r.etcd(name).Get(r.t.Context(), fmt.Sprint("/registry/configmaps/kube-system/", ledgerPrefix, r.number), clientv3.WithSerializable())
+		r.must(err)
+		stored = append(stored, response.Kvs[0].Value...)
+	}
 	r.written.keep(func(key string) bool {
-		return !strings.HasPrefix(key, fmt.Sprintf("w%d.", r.number)) || bytes.Contains(stored.Kvs[0].Value, []byte(key))
+		return !strings.HasPrefix(key, fmt.Sprintf("w%d.", r.number)) || bytes.Contains(stored, []byte(key))
 	})
 }

@@ -99,7 +99,8 @@ func (r *round) play(op operation, f fault) []string {
 		seen.runs = append(seen.runs, r.execute(r.t.Context(), c))
 	}
 	if !c.downSince.IsZero() {
-		seen.outages = append(seen.outages, outage{c.downSince, time.Since(c.downSince), openConnectionCost})
+		late := max(0, seen.runs[len(seen.runs)-1].took-quorumCost)
+		seen.outages = append(seen.outages, outage{c.downSince, time.Since(c.downSince) - late, openConnectionCost})
 	}
 	if c.then != nil {
 		c.then()

@@ -74,6 +74,7 @@ var memberID = regexp.MustCompile(`^(0x)?[0-9a-f]{12,16}$`)
 
 // wasMember distinguishes a member that an earlier run may have removed from a misspelled name.
 func wasMember(objects []kube.EtcdMember, argument string) bool {
+	argument = strings.TrimPrefix(argument, namePrefix)
 	return memberID.MatchString(argument) ||
 		slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return strings.EqualFold(o.Name, argument) })
 }

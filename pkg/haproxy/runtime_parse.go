@@ -92,7 +92,7 @@ func (r *Runtime) Backend(name string) []ServerState {
 	return servers
 }
 
-// stuckAfter is longer than an etcd election, and than the graceful shutdown of an API server.
+// stuckAfter is longer than an etcd election, and than an API server usually needs to shut down.
 const stuckAfter = 15 * time.Second
 
 // Stuck returns the API servers that have been down for a while, but still have connections. Clients keep using them as long as the server

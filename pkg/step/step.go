@@ -32,6 +32,9 @@ type Step struct {
 	Undo func(ctx context.Context) error
 }
 
+// ErrIrreversible is what Undo returns if it's too late to go back. The step then isn't reported as undone, or as a failure.
+var ErrIrreversible = errors.New("the step can no longer be undone")
+
 // SkipIf returns the step with another reason to skip it, which is checked first. If the reason is empty, it doesn't apply.
 func (s Step) SkipIf(reason func() string) Step {
 	skip := s.Skip
@@ -112,6 +115,9 @@ func undoAll(ctx context.Context, steps []Step, observer Observer) error {
 			continue
 		}
 		err := s.Undo(ctx)
+		if errors.Is(err, ErrIrreversible) {
+			continue
+		}
 		observer.StepUndone(s, err)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("undoing %q: %w", s.Title, err))

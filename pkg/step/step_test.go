@@ -91,6 +91,14 @@ func TestFailureUndoesStepsInReverseOrder(t *testing.T) {
 	}
 }
 
+func TestIrreversibleStepIsNotReportedAsUndone(t *testing.T) {
+	d := &diary{}
+	_, err := Run(t.Context(), []Step{{Title: "a", Run: do(d, "run a", errors.New("broken")), Undo: do(d, "too late", ErrIrreversible)}}, d)
+	if errors.Is(err, ErrIrreversible) || d.lines[len(d.lines)-1] != "too late" {
+		t.Errorf("got %v after %q", err, d.lines)
+	}
+}
+
 func TestUndoRunsAfterInterrupt(t *testing.T) {
 	d := &diary{}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -83,8 +83,11 @@ func checkQuorum(title string, cp *controlplane.ControlPlane, l *removal) step.S
 			}
 		}
 		s, err := l.state(ctx, cp)
-		if err != nil || !s.listed {
+		if err != nil {
 			return err
+		}
+		if l.removed = !s.listed; l.removed { // by an earlier run
+			return nil
 		}
 		return l.refuse(ctx, cp, s)
 	}}

@@ -1,6 +1,7 @@
 package haeject
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -422,8 +423,19 @@ func TestRemovalStopsIfAnotherMemberFails(t *testing.T) {
 	}
 	l.removed, l.stopped = true, true
 	w.host(l).Forget()
-	if err := s.Undo(t.Context()); err != nil || w.host(l).Did() != "" {
+	if err := s.Undo(t.Context()); !errors.Is(err, step.ErrIrreversible) || w.host(l).Did() != "" {
 		t.Errorf("after the removal: want no changes, got %v\n%s", err, w.host(l).Did())
+	}
+}
+
+func TestFailedRerunDoesNotStartARemovedMember(t *testing.T) {
+	w := newWorld(t, twoMembers)
+	l := w.find(removalOptions{Name: "cp3", AllowSingle: true})
+	failing := step.Step{Run: func(context.Context) error { return machinetest.ErrBroken }}
+	steps := l.untilRemoved([]step.Step{checkQuorum("", w.cp(), l), removeMember("", w.cp(), w.op.LoadBalancer, l), failing})
+	_, err := step.Run(t.Context(), steps, w.op.Settings.Report)
+	if did := w.host(l).Did(); !errors.Is(err, machinetest.ErrBroken) || strings.Contains(did, "start k0scontroller") {
+		t.Errorf("got %v after:\n%s", err, did)
 	}
 }
 
@@ -735,7 +747,7 @@ func TestAnnotate(t *testing.T) {
 		want    string
 	}{{true, annotatedBy}, {false, ""}} {
 		l.removed = c.removed
-		if err := s.Undo(t.Context()); err != nil {
+		if err := s.Undo(t.Context()); (err != nil) != c.removed {
 			t.Fatal(err)
 		}
 		expect(fmt.Sprintf("undone, removed %v", c.removed), c.want)

@@ -74,7 +74,7 @@ func (l *removal) untilRemoved(steps []step.Step) []step.Step {
 		}
 		steps[i].Undo = func(ctx context.Context) error {
 			if l.removed {
-				return nil
+				return step.ErrIrreversible
 			}
 			return s.Undo(ctx)
 		}

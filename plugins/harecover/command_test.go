@@ -132,3 +132,15 @@ func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), other.Address)
 	}
 }
+
+func TestFailedRerunDoesNotStartTheFormerControlPlane(t *testing.T) {
+	for _, resumed := range []bool{false, true} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2", "10.10.1.2")
+		cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
+		err := stopAll("", w.Settings, &recovery{survivor: cp.Controllers[0], others: cp.Controllers[1:], resumed: resumed}).Undo(t.Context())
+		if did := w.Hosts["10.10.1.2"].Did(); strings.Contains(did, "start k0scontroller") == resumed {
+			t.Errorf("resumed is %v: got %v after:\n%s", resumed, err, did)
+		}
+	}
+}

@@ -32,6 +32,8 @@ type recovery struct {
 
 	// formed is set once the survivor is the only member. After that, nothing can be undone.
 	formed bool
+	// resumed is set if an earlier run was interrupted. It may have made the survivor the only member, which doesn't show while k0s is stopped.
+	resumed bool
 }
 
 // diagnosis is what the controllers report.
@@ -139,7 +141,7 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 	cp := op.ControlPlane
 	r := &recovery{
 		findings: d.findings, voters: etcd.Voters(d.state.Members), survivor: cp.Seed, formed: d.state.HasQuorum(),
-		silent: slices.Clone(cp.Unreachable),
+		silent: slices.Clone(cp.Unreachable), resumed: d.interrupted(),
 	}
 	if !r.formed {
 		i, err := choose(d.candidates, r.voters)

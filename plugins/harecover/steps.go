@@ -102,8 +102,8 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			})
 		},
 		Undo: func(ctx context.Context) error {
-			if r.formed {
-				return nil
+			if r.formed || r.resumed {
+				return step.ErrIrreversible
 			}
 			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 				service := m.Conn.Service(k0s.ControllerService)

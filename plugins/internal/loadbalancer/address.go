@@ -264,8 +264,7 @@ func (lb *LoadBalancer) Holders(ctx context.Context) []string {
 func (lb *LoadBalancer) holders(ctx context.Context, address string) []string {
 	has := make([]bool, len(lb.Hosts))
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		found, err := h.Conn.Output(ctx, "ip -o addr show to "+address, nil)
-		has[slices.Index(lb.Hosts, h)] = err == nil && found != ""
+		has[slices.Index(lb.Hosts, h)] = h.hasAddress(ctx, address)
 		return nil
 	})
 	var names []string
@@ -275,4 +274,14 @@ func (lb *LoadBalancer) holders(ctx context.Context, address string) []string {
 		}
 	}
 	return names
+}
+
+// isStandby reports whether there's a virtual address, and the host doesn't have it now.
+func (lb *LoadBalancer) isStandby(ctx context.Context, h *HAProxyMachine) bool {
+	return lb.VirtualAddress().IsValid() && !h.hasAddress(ctx, lb.Config.Address)
+}
+
+func (h *HAProxyMachine) hasAddress(ctx context.Context, address string) bool {
+	found, err := h.Conn.Output(ctx, "ip -o addr show to "+address, nil)
+	return err == nil && found != ""
 }

@@ -102,3 +102,14 @@ func TestVRRPIsTestedFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestStandbyNeedsAVirtualAddress(t *testing.T) {
+	for address, want := range map[string]bool{"10.10.4.100": true, "api.example.com": false} {
+		w := twoBalancers(t, address)
+		answers(w.Hosts["10.10.4.10"], "ip -o addr show to 10.10.4.100", "2: eth0 inet 10.10.4.100/24")
+		lb := balanced(t, w)
+		if first, second := lb.isStandby(t.Context(), lb.Hosts[0]), lb.isStandby(t.Context(), lb.Hosts[1]); first || second != want {
+			t.Errorf("%s: got %v and %v", address, first, second)
+		}
+	}
+}

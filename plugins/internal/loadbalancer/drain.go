@@ -208,6 +208,8 @@ func (lb *LoadBalancer) AwaitDrained(ctx context.Context, t Target, wait time.Du
 
 // Disconnect waits until connections to a controller end, but no longer than wait. Then it puts its servers into maintenance and closes
 // the remaining connections. Otherwise, clients of an unresponsive host would keep waiting.
+//
+// It doesn't wait on a standby. If that had the virtual address before, it still has connections that their clients can no longer close.
 func Disconnect(title string, lb *LoadBalancer, t Target, wait time.Duration) step.Step {
 	return lb.onHosts(step.Step{
 		ID:     "close-connections",
@@ -215,7 +217,12 @@ func Disconnect(title string, lb *LoadBalancer, t Target, wait time.Duration) st
 		Skip:   lb.skipUnless(t, "none left", haproxy.Ready, haproxy.Drain),
 		Detail: lb.detailEach("close the remaining connections to " + t.Name),
 		Run: func(ctx context.Context) error {
-			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.disconnect(ctx, h, t, wait) })
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+				if lb.isStandby(ctx, h) {
+					return lb.disconnect(ctx, h, t, 0)
+				}
+				return lb.disconnect(ctx, h, t, wait)
+			})
 		},
 	})
 }

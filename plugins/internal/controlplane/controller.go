@@ -208,6 +208,9 @@ func (m *Controller) up(ctx context.Context) error {
 
 // explain adds the last error in k0s's log to an error of a host that doesn't become ready.
 func (m *Controller) explain(ctx context.Context, err error) error {
+	if errors.Is(err, host.ErrDisconnected) {
+		return err // k0s isn't the cause, and it may be another host's connection
+	}
 	ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
 	defer cancel()
 	last := m.K0s.LastError(ctx)

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -444,5 +445,12 @@ func TestAbandonRemovesLearnerOfUnreachableHost(t *testing.T) {
 	}
 	if got := e.Did(); got != "1 removes idle 2" {
 		t.Errorf("removed: %s", got)
+	}
+}
+
+func TestLostConnectionIsNotBlamedOnK0s(t *testing.T) {
+	_, cluster, _ := joinWorld(t)
+	if err := cluster.Controllers[1].explain(t.Context(), host.ErrDisconnected); strings.Contains(err.Error(), "journalctl") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -42,7 +42,7 @@ func (c Check) await(ctx context.Context, s *machine.Settings) error {
 	line := s.Report.Host(c.Name)
 	var text string
 	err := s.Await(ctx, fmt.Sprintf("the check %q passes", c.Name), func(ctx context.Context) (err error) {
-		if text, err = c.Run(ctx); err != nil {
+		if text, err = c.Run(ctx); err != nil && ctx.Err() == nil { // otherwise, another check may have failed
 			line.Update(strings.SplitN(err.Error(), "\n", 2)[0])
 		}
 		return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -191,5 +192,15 @@ func TestRunLocksAllHosts(t *testing.T) {
 		if cli.ExitCode(err) != c.code || ran != (c.code == cli.ExitDone) {
 			t.Errorf("%s: got %v, ran %v", address, err, ran)
 		}
+	}
+}
+
+func TestVerifyOnlyShowsTheCheckThatFailed(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	verify := Verify("verify", "", w.Settings,
+		Check{"broken", func(context.Context) (string, error) { return "", host.ErrDisconnected }},
+		Check{"slow", func(ctx context.Context) (string, error) { <-ctx.Done(); return "", ctx.Err() }})
+	if err := verify.Run(t.Context()); err == nil || strings.Contains(w.Said(), "slow") {
+		t.Errorf("got %v after:\n%s", err, w.Said())
 	}
 }

@@ -83,7 +83,7 @@ func makeSite(t *testing.T, hosts []lab.HostSpec) *site {
 	}
 	s := &site{Lab: l, t: t, dir: t.TempDir()}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 		defer cancel()
 		if t.Failed() {
 			s.keepLogs(ctx)
@@ -101,9 +101,13 @@ func (s *site) in(t *testing.T) *site { return &site{Lab: s.Lab, t: t, dir: s.di
 
 // keepLogs saves the hosts' logs in bin/e2e-logs.
 func (s *site) keepLogs(ctx context.Context) {
+	const journal = "journalctl -q --no-pager 2>&1 | tail -c 20M" // a failing controller logs 1 MB per minute
 	for _, h := range s.Hosts() {
 		_ = h.Thaw(ctx) // fails unless it's frozen
-		out, err := h.Exec(ctx, "journalctl -q --no-pager 2>&1 | tail -c 1000000", nil)
+		out, err := h.Exec(ctx, journal, nil)
+		if err != nil && h.Start(ctx) == nil { // it was powered off
+			out, err = h.Exec(ctx, journal, nil)
+		}
 		if err != nil {
 			out += err.Error()
 		}

@@ -11,6 +11,9 @@ import (
 // cniDirs are folders that `k0s reset` leaves behind. If the host then joins another cluster, it uses its old pod network.
 const cniDirs = "/etc/cni /opt/cni"
 
+// CNIDirs returns the folders with the pod network's configuration and plugins.
+func CNIDirs() []string { return strings.Fields(cniDirs) }
+
 // leftovers lists the files that `k0s reset` leaves behind. In /etc/k0s, users can have files of their own. So the list only has
 // k0s.yaml, join tokens (also k0sctl's), the service's environment variables, RecoveryPath, the copies of an interrupted update,
 // and k0s's own containerd.toml.
@@ -24,7 +27,7 @@ if [ -e /etc/k0s/containerd.toml ] && grep -q '^# k0s_managed=true' /etc/k0s/con
 fi
 `
 
-// Leftovers lists what Wipe would remove.
+// Leftovers lists the files that Reset leaves behind: CNIDirs, and k0s's own configuration.
 func (n *Instance) Leftovers(ctx context.Context) ([]string, error) {
 	out, err := n.Conn.Output(ctx, leftovers, nil)
 	if err != nil {
@@ -33,13 +36,12 @@ func (n *Instance) Leftovers(ctx context.Context) ([]string, error) {
 	return strings.Fields(out), nil
 }
 
-// Wipe removes the files that Reset leaves behind: the pod network's configuration and plugins, and k0s's own configuration. It
-// overwrites a join token before it deletes the file.
-func (n *Instance) Wipe(ctx context.Context) error {
+// Wipe removes paths that Leftovers has listed. It overwrites a join token before it deletes the file.
+func (n *Instance) Wipe(ctx context.Context, paths ...string) error {
 	if err := n.ClearToken(ctx); err != nil {
 		return err
 	}
-	const remove = `{ ` + leftovers + `} | while read -r f; do rm -rf -- "$f"; done
+	remove := "rm -rf -- " + shell.Join(paths) + `
 rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerService + dropIns + ` 2>/dev/null || true`
 	if _, err := n.Conn.Output(ctx, remove, nil); err != nil {
 		return fmt.Errorf("removing k0s's leftover files: %w", err)

@@ -10,7 +10,7 @@ import (
 
 const (
 	listData = "ls -A /data 2>/dev/null | head -n 1"
-	remove   = "{ " + leftovers + `} | while read -r f; do rm -rf -- "$f"; done
+	remove   = `rm -rf -- /etc/cni
 rmdir /etc/k0s /etc/systemd/system/k0scontroller.service.d /etc/systemd/system/k0sworker.service.d 2>/dev/null || true`
 )
 
@@ -24,7 +24,7 @@ func TestWipe(t *testing.T) {
 	if got, err := node.Leftovers(t.Context()); err != nil || !reflect.DeepEqual(got, []string{"/etc/cni", "/etc/k0s/k0s.yaml"}) {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if err := node.Wipe(t.Context()); err != nil || m.files[TokenPath].data != UsedTokenNote {
+	if err := node.Wipe(t.Context(), "/etc/cni"); err != nil || m.files[TokenPath].data != UsedTokenNote {
 		t.Errorf("the token wasn't overwritten: %v, %v", err, m.files)
 	}
 	m.answers = map[string]answer{listData: {}, leftovers: {}, remove: {err: errBroken}}
@@ -34,7 +34,7 @@ func TestWipe(t *testing.T) {
 	if got, err := node.Leftovers(t.Context()); err != nil || len(got) > 0 {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if err := node.Wipe(t.Context()); !errors.Is(err, errBroken) {
+	if err := node.Wipe(t.Context(), "/etc/cni"); !errors.Is(err, errBroken) {
 		t.Errorf("got %v", err)
 	}
 }

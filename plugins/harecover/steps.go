@@ -34,7 +34,7 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		deleteObjects("Delete the objects of the other controllers", cp),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		finish("Mark the survivor as recovered", cp, r.others...),
-		machine.Reset("Reset the other controllers", s, controlplane.Machines(r.stale())),
+		reset("Reset the other controllers", s, r),
 		operation.Verify("verify", "Verify the control plane", s, r.checkAPI(op)),
 	}
 }
@@ -220,6 +220,12 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 			return nil
 		},
 	}
+}
+
+// reset deletes the data of the former control plane. The hosts join the same cluster again, so they keep their network plugin, which the
+// user may have installed by hand. `k0s reset` deletes the configuration of k0s's own plugins (k0s v1.36.3, pkg/cleanup).
+func reset(title string, s *machine.Settings, r *recovery) step.Step {
+	return machine.Reset(title, s, controlplane.Machines(r.stale()), k0s.CNIDirs()...)
 }
 
 // finish replaces the mark that makes the next run repeat these steps. If controllers are joining, the next run only continues with that.

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -11,8 +12,8 @@ import (
 // CleanCommand does the same as Reset. Users run it on hosts that were unreachable.
 const CleanCommand = "k0s stop; k0s reset; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.*"
 
-// Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again.
-func Reset(title string, s *Settings, hosts []*Machine) step.Step {
+// Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths in keep.
+func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Step {
 	return step.Step{
 		ID:    "reset",
 		Title: title,
@@ -21,7 +22,7 @@ func Reset(title string, s *Settings, hosts []*Machine) step.Step {
 				if m.Facts.K0sPath == "" {
 					continue // without k0s, /etc/cni and /opt/cni may belong to other software
 				}
-				if data, leftovers, err := m.remains(ctx); err != nil || data || len(leftovers) > 0 {
+				if data, leftovers, err := m.remains(ctx, keep); err != nil || data || len(leftovers) > 0 {
 					return "", err
 				}
 			}
@@ -30,7 +31,7 @@ func Reset(title string, s *Settings, hosts []*Machine) step.Step {
 		Detail: func(ctx context.Context) ([]string, error) {
 			var lines []string
 			for _, m := range hosts {
-				data, leftovers, err := m.remains(ctx)
+				data, leftovers, err := m.remains(ctx, keep)
 				if err != nil {
 					return nil, err
 				}
@@ -44,23 +45,24 @@ func Reset(title string, s *Settings, hosts []*Machine) step.Step {
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
-			return Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *Machine) error { return m.reset(ctx, s) })
+			return Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *Machine) error { return m.reset(ctx, s, keep) })
 		},
 	}
 }
 
 // remains reports whether the host has a k0s service or k0s data, and lists the files that `k0s reset` leaves behind.
-func (m *Machine) remains(ctx context.Context) (data bool, leftovers []string, err error) {
+func (m *Machine) remains(ctx context.Context, keep []string) (data bool, leftovers []string, err error) {
 	if data, err = m.K0s.HasData(ctx); err != nil {
 		return false, nil, m.At(err)
 	}
 	leftovers, err = m.K0s.Leftovers(ctx)
+	leftovers = slices.DeleteFunc(leftovers, func(path string) bool { return slices.Contains(keep, path) })
 	return data || m.Installed(), leftovers, m.At(err)
 }
 
 // reset deletes the configuration last, because `k0s reset` reads it.
-func (m *Machine) reset(ctx context.Context, s *Settings) error {
-	data, _, err := m.remains(ctx)
+func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
+	data, leftovers, err := m.remains(ctx, keep)
 	if err != nil {
 		return err
 	}
@@ -73,9 +75,9 @@ func (m *Machine) reset(ctx context.Context, s *Settings) error {
 		m.Facts.Services[m.ServiceName()] = "absent"
 	}
 	line.Update("removing leftover files")
-	if err := m.K0s.Wipe(ctx); err != nil {
+	if err := m.K0s.Wipe(ctx, leftovers...); err != nil {
 		return err
 	}
-	line.Done("removed everything except the k0s executable")
+	line.Done("removed k0s's data and configuration")
 	return nil
 }

@@ -13,8 +13,8 @@ func CanGrow(s State, exempt func(Member) bool) error {
 		if exempt(m) {
 			continue
 		}
-		if problem := s.Problem(m); problem != "" {
-			reasons = append(reasons, errors.New(problem))
+		if problem := s.Problem(m); problem != nil {
+			reasons = append(reasons, problem)
 		}
 		if m.Learner {
 			reasons = append(reasons, fmt.Errorf("%s is still a learner (peer %s): wait until it's a voter, or, if its join failed, "+

@@ -70,8 +70,8 @@ func CanPromote(s State, id uint64) error {
 		return nil // k0s promotes learners, too
 	}
 	var reasons []error
-	if problem := s.Problem(target); problem != "" {
-		reasons = append(reasons, errors.New(problem))
+	if problem := s.Problem(target); problem != nil {
+		reasons = append(reasons, problem)
 	}
 	reasons = append(reasons, s.problemsExcept(id)...)
 	now := s.Strength()
@@ -96,8 +96,8 @@ func (s State) problemsExcept(except ...uint64) []error {
 			reasons = append(reasons, fmt.Errorf("%s is still a learner: wait until it's a voter, or run `kubectl etcd-members "+
 				"remove %x`", m, m.ID))
 		}
-		if problem := s.Problem(m); problem != "" {
-			reasons = append(reasons, errors.New(problem))
+		if problem := s.Problem(m); problem != nil {
+			reasons = append(reasons, problem)
 		}
 	}
 	reasons = append(reasons, s.alarmErrors()...)
@@ -146,7 +146,7 @@ func CanMoveLeader(s State, to uint64) error {
 	case target.Learner:
 		reasons = append(reasons, fmt.Errorf("%s is a learner, and only a voter can become the leader", target))
 	case !s.Healthy(target):
-		reasons = append(reasons, errors.New(s.Problem(target)))
+		reasons = append(reasons, s.Problem(target))
 	}
 	if _, answers := s.Views[leader]; !answers {
 		reasons = append(reasons, errors.New("the leader is unreachable, and only it can transfer the leadership: wait until etcd "+
@@ -212,8 +212,8 @@ func (s State) best(eligible func(Member) bool) (Member, bool) {
 func CanDefragment(s State) error {
 	var reasons []error
 	for _, m := range s.Members {
-		if problem := s.Problem(m); problem != "" {
-			reasons = append(reasons, errors.New(problem))
+		if problem := s.Problem(m); problem != nil {
+			reasons = append(reasons, problem)
 		}
 	}
 	reasons = append(reasons, s.alarmErrors(NoSpace)...)
@@ -254,7 +254,7 @@ func CanDisarm(s State) error {
 			reasons = append(reasons, fmt.Errorf("the database of %s is corrupt: on another controller, run `k0s etcd leave "+
 				"--peer-address %s`", m, m.PeerHost()))
 		case !answers:
-			reasons = append(reasons, errors.New(s.Problem(m)))
+			reasons = append(reasons, s.Problem(m))
 		case a.Type == NoSpace && status.DBQuota > 0 && status.DBSize >= status.DBQuota:
 			reasons = append(reasons, fmt.Errorf("the database of %s is still full (%d of %d bytes): delete objects that you don't "+
 				"need, and run `kubectl etcd-members defrag`", m, status.DBSize, status.DBQuota))

@@ -190,6 +190,14 @@ func TestCanRemoveWhileOthersAreDown(t *testing.T) {
 	}
 }
 
+// Callers need the cause to tell whether trying again can help.
+func TestRefusalWrapsWhyAMemberIsUnreachable(t *testing.T) {
+	s := quintet(unreachable(5))
+	if err := CanRemove(s, 1); !errors.Is(err, s.Silent[5]) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func learnerSix(s *State) {
 	m := named(6, "f")
 	m.Learner = true

@@ -80,28 +80,28 @@ func (s State) Alarms() []Alarm {
 	})
 }
 
-// Problem returns the problem of an unhealthy member, or "" if the member is healthy.
-func (s State) Problem(m Member) string {
+// Problem returns the problem of an unhealthy member, or nil if the member is healthy. It wraps the reason in Silent.
+func (s State) Problem(m Member) error {
 	view, answered := s.Views[m.ID]
 	switch {
 	case m.Name == "" && !answered:
-		return fmt.Sprintf("member %x never started (peer %s)", m.ID, strings.Join(m.PeerURLs, ","))
+		return fmt.Errorf("member %x never started (peer %s)", m.ID, strings.Join(m.PeerURLs, ","))
 	case !answered && s.Silent[m.ID] != nil:
-		return fmt.Sprintf("%s is unreachable: %v", m, s.Silent[m.ID])
+		return fmt.Errorf("%s is unreachable: %w", m, s.Silent[m.ID])
 	case !answered:
-		return fmt.Sprintf("%s is unreachable", m)
+		return fmt.Errorf("%s is unreachable", m)
 	case view.Status.Leader == 0:
-		return fmt.Sprintf("%s has no leader", m)
+		return fmt.Errorf("%s has no leader", m)
 	case len(view.Status.Errors) > 0:
-		return fmt.Sprintf("%s reports: %s", m, strings.Join(view.Status.Errors, "; "))
+		return fmt.Errorf("%s reports: %s", m, strings.Join(view.Status.Errors, "; "))
 	case view.ReadErr != nil:
-		return fmt.Sprintf("%s: %v", m, view.ReadErr)
+		return fmt.Errorf("%s: %w", m, view.ReadErr)
 	}
-	return ""
+	return nil
 }
 
 // Healthy reports whether the member is reachable, has a leader and reports no errors.
-func (s State) Healthy(m Member) bool { return s.Problem(m) == "" }
+func (s State) Healthy(m Member) bool { return s.Problem(m) == nil }
 
 // HasQuorum reports whether a member has just served a linearizable read, which proves that etcd has a quorum. Members can be
 // unreachable from here, but not for each other.

@@ -67,8 +67,8 @@ func (m Members) Problems() []string {
 			"If they're lost for good, run:\n  kubectl ha-recover -f FILE")
 	}
 	for _, member := range m.State.Members {
-		if problem := m.State.Problem(member); problem != "" && !member.In(m.Ready) {
-			problems = append(problems, problem+"\n"+m.memberFix(member))
+		if problem := m.State.Problem(member); problem != nil && !member.In(m.Ready) {
+			problems = append(problems, problem.Error()+"\n"+m.memberFix(member))
 		}
 	}
 	if alarms := m.State.AlarmTexts(); len(alarms) > 0 {

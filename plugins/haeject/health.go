@@ -8,7 +8,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -50,13 +49,10 @@ func (l *removal) health(op *operation.Operation) []operation.Check {
 
 // checkMembers returns an error for each unhealthy member, except for those that were down before.
 func (l *removal) checkMembers(s etcd.State) error {
-	if err := controlplane.Disconnected(s); err != nil {
-		return err
-	}
 	var errs []error
 	for _, m := range s.Members {
-		if problem := s.Problem(m); problem != "" && !m.In(l.down) {
-			errs = append(errs, errors.New(problem))
+		if problem := s.Problem(m); problem != nil && !m.In(l.down) {
+			errs = append(errs, problem)
 		}
 	}
 	return errors.Join(errs...)

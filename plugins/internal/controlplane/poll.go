@@ -2,7 +2,6 @@ package controlplane
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -29,17 +28,6 @@ func (cp *ControlPlane) Poll(ctx context.Context, others ...*Controller) (etcd.S
 		}
 	}
 	return s, clients
-}
-
-// Disconnected returns an error if a member only didn't respond because the SSH connection to its host was lost. The member may be healthy,
-// but waiting doesn't help, because a run never reconnects.
-func Disconnected(s etcd.State) error {
-	for _, member := range s.Members {
-		if err := s.Silent[member.ID]; errors.Is(err, host.ErrDisconnected) {
-			return err
-		}
-	}
-	return nil
 }
 
 // ReadyMembers returns the members that TolerateReady tolerates.

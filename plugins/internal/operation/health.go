@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -70,13 +71,13 @@ func (op *Operation) checkAddress(ctx context.Context) (string, error) {
 
 func (op *Operation) checkMembers(ctx context.Context) (string, error) {
 	s, _ := op.ControlPlane.Poll(ctx)
-	if err := controlplane.Disconnected(s); err != nil {
-		return "", err
+	ready := op.ControlPlane.ReadyMembers(s.Members)
+	for _, member := range s.Members {
+		if err := s.Problem(member); errors.Is(err, host.ErrDisconnected) && !member.In(ready) {
+			return "", err // it ends the wait, but the row would only keep its text
+		}
 	}
-	row := health.Etcd(health.Members{
-		State: s, ObjectsErr: errors.New("k0s creates them later"), Ready: op.ControlPlane.ReadyMembers(s.Members),
-		Flags: op.Options.WithClusterFlags(""),
-	})
+	row := health.Etcd(health.Members{State: s, ObjectsErr: errors.New("k0s creates them later"), Ready: ready, Flags: op.Options.WithClusterFlags("")})
 	errs := []error{row.Err()}
 	for _, m := range op.ControlPlane.Controllers {
 		if member, found := etcd.ByAddress(s.Members, m.Address); !found || member.Idle() {

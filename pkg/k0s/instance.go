@@ -29,6 +29,9 @@ const (
 	TokenPath      = "/etc/k0s/kubectl-ha.token"
 )
 
+// ConfigBackupPath is the user's k0s.yaml from before kubectl-ha changed it for the first time. No command deletes it.
+const ConfigBackupPath = ConfigPath + ".kubectl-ha-backup"
+
 // Names of the services that `k0s install` creates. They're the same for systemd and OpenRC.
 const (
 	ControllerService = "k0scontroller"

@@ -22,6 +22,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -548,6 +549,14 @@ func TestReset(t *testing.T) {
 				t.Errorf("%v\n%s", err, w.host(l).Did())
 			}
 		})
+	}
+}
+
+func TestResetNamesTheOriginalConfiguration(t *testing.T) {
+	w := newWorld(t, func(w *world) { w.Hosts["10.10.2.2"].Files[k0s.ConfigBackupPath] = "# written by hand" })
+	l := w.find(removalOptions{Name: "cp3"})
+	if err := reset("", w.Settings, l.removalOptions, l.hosts()).Run(t.Context()); err != nil || !strings.Contains(w.Said(), k0s.ConfigBackupPath) {
+		t.Errorf("got %v after:\n%s", err, w.Said())
 	}
 }
 

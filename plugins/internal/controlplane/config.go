@@ -164,9 +164,6 @@ func (m *Controller) DiffConfig(ctx context.Context, object config.Object) ([]st
 	return cli.Diff(k0s.ConfigPath, before, after), nil
 }
 
-// backupSuffix is the suffix of the backup of k0s.yaml from before kubectl-ha changed it for the first time.
-const backupSuffix = ".kubectl-ha-backup"
-
 // WriteConfig writes k0s.yaml, and keeps a backup of the user's original.
 func (m *Controller) WriteConfig(ctx context.Context, object config.Object) error {
 	text, err := object.YAML()
@@ -182,7 +179,7 @@ func (m *Controller) WriteConfig(ctx context.Context, object config.Object) erro
 		return nil
 	default:
 		// Don't replace an existing backup, because it's closer to what the user wrote.
-		backup := k0s.ConfigPath + backupSuffix
+		const backup = k0s.ConfigBackupPath
 		if _, err := m.Conn.Output(ctx, "[ -e "+backup+" ] || cp -p "+k0s.ConfigPath+" "+backup, nil); err != nil {
 			return fmt.Errorf("backing up %s: %w", k0s.ConfigPath, err)
 		}

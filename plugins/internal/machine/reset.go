@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
@@ -78,6 +79,10 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 	if err := m.K0s.Wipe(ctx, leftovers...); err != nil {
 		return err
 	}
-	line.Done("removed k0s's data and configuration")
+	done := "removed k0s's data and configuration"
+	if _, err := m.Conn.ReadFile(ctx, k0s.ConfigBackupPath); err == nil {
+		done += ", except " + k0s.ConfigBackupPath
+	}
+	line.Done(done)
 	return nil
 }

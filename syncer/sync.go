@@ -25,7 +25,7 @@ const (
 	success   result = kube.SyncerSuccess
 	postponed result = kube.SyncerPostponed // a kubectl command is changing the control plane
 	refused   result = "refused"            // the change isn't safe
-	unchecked result = "unchecked"          // a server fails its health check
+	unchecked result = kube.SyncerUnchecked // a server fails its health check
 	stopped   result = "stopped"            // HAProxy isn't running
 	busy      result = "busy"               // another process is changing this HAProxy
 	failed    result = "error"

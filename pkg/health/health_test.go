@@ -178,9 +178,9 @@ func TestRows(t *testing.T) {
 		{"hosts that aren't members, and a member that isn't in the file", Machines(nil, different.Problems()...)},
 		{"a removed host in the ConfigMap", Machines(nil, Membership{Hosts: []ControllerState{{Name: "cp9", Address: "10.10.9.2"}}}.Problems()...)},
 
-		{"the syncer is running", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, now)},
-		{"the syncer has a problem", Syncer([]kube.SyncerStatus{status("error", "no route to host")}, now)},
-		{"no syncer", Syncer(nil, now)},
+		{"the syncer is running", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, nil, now)},
+		{"the syncer has a problem", Syncer([]kube.SyncerStatus{status("error", "no route to host")}, nil, now)},
+		{"no syncer", Syncer(nil, nil, now)},
 
 		{"scheduled backups", backups(3*time.Hour, 7*time.Hour)},
 		{"a late backup", backups(3*time.Hour, 25*time.Hour)},

@@ -28,6 +28,9 @@ const (
 	SyncerPostponed = "postponed" // a command is changing the control plane
 )
 
+// SyncerUnchecked is the result of a SyncerStatus if a server fails its health check.
+const SyncerUnchecked = "unchecked"
+
 // SyncerStatus is the syncer's status for one load balancer.
 type SyncerStatus struct {
 	LoadBalancer string `json:"loadBalancer"`

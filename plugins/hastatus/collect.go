@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -195,13 +196,28 @@ func (s *state) upgrading() []string {
 	return names
 }
 
-// controllers returns the servers that the load balancer should have: one for each etcd voter. During an upgrade, they can be inactive. Those that
+// failed lists the controllers whose etcd member or API server doesn't work. Their own rows report that, so the load balancers and the
+// syncer aren't to blame.
+func (s *state) failed() []string {
+	var names []string
+	for _, m := range s.etcd.Members {
+		notReady := func(server health.APIServer) bool {
+			return strings.EqualFold(server.Name, m.Name) && server.Ready != nil
+		}
+		if !s.etcd.Healthy(m) || slices.ContainsFunc(s.servers, notReady) {
+			names = append(names, strings.ToLower(m.Name))
+		}
+	}
+	return names
+}
+
+// controllers returns the servers that the load balancer should have: one for each etcd voter. Those in mayBeDown can be inactive. Those that
 // aren't in the file can be missing, because ha-join adds both.
-func (s *state) controllers(upgrading []string) []haproxy.BackendServer {
+func (s *state) controllers(mayBeDown []string) []haproxy.BackendServer {
 	var servers []haproxy.BackendServer
 	for _, m := range s.etcd.Members {
 		if address, err := netip.ParseAddr(m.PeerHost()); err == nil && !m.Idle() {
-			active := !slices.Contains(upgrading, m.Name) && !m.In(s.hosts.Unlisted)
+			active := !slices.Contains(mayBeDown, strings.ToLower(m.Name)) && !m.In(s.hosts.Unlisted)
 			servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: active})
 		}
 	}
@@ -211,7 +227,7 @@ func (s *state) controllers(upgrading []string) []haproxy.BackendServer {
 // rows returns the health of each part of the control plane. To add a check, add its rule to pkg/health, and its row here.
 func (s *state) rows(now time.Time) []health.Row {
 	var upgrade *kube.UpgradeError
-	planned, upgrading := errors.As(s.upgrade, &upgrade), s.upgrading()
+	planned, upgrading, failed := errors.As(s.upgrade, &upgrade), s.upgrading(), s.failed()
 	var names []string
 	for _, m := range s.etcd.Members {
 		names = append(names, m.Name)
@@ -232,12 +248,12 @@ func (s *state) rows(now time.Time) []health.Row {
 		State: s.etcd, Objects: s.objects, ObjectsErr: errors.Join(s.apiErr, s.objectsErr), Upgrading: upgrading, Flags: s.flags,
 	}
 	rows := []health.Row{
-		health.LoadBalancers(s.balancers, s.controllers(upgrading), now, s.file),
+		health.LoadBalancers(s.balancers, s.controllers(slices.Concat(upgrading, failed)), now, s.file),
 		health.APIServers(s.servers, s.address, s.reach, planned, now, s.file),
 		health.Etcd(members),
 		health.Nodes(s.nodes, nodes).Unless(s.apiErr, s.nodesErr),
 		health.Machines(s.machines, s.hosts.Problems()...),
-		health.Syncer(s.syncer, now).Unless(s.apiErr, s.syncerErr),
+		health.Syncer(s.syncer, failed, now).Unless(s.apiErr, s.syncerErr),
 	}
 	if s.balancer != nil {
 		rows[0] = *s.balancer

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -40,11 +41,17 @@ func (cp *ControlPlane) AwaitReady(ctx context.Context, m *Controller) error {
 
 // awaitUp waits until k0s has started on a controller and its API server is ready.
 func (cp *ControlPlane) awaitUp(ctx context.Context, m *Controller) error {
-	limit := readyTimeout
-	if m.starting() {
-		limit = startTimeout
+	what := "the API server on " + m.Name() + " is ready"
+	if !m.starting() {
+		err := cp.awaitWithin(ctx, readyTimeout, what, m.up)
+		if err == nil || !m.Running() || errors.Is(err, host.ErrDisconnected) {
+			return err
+		}
+		if m.askStatus(ctx); !m.starting() { // otherwise, k0s was restarted after the inspection
+			return err
+		}
 	}
-	return cp.awaitWithin(ctx, limit, "the API server on "+m.Name()+" is ready", m.up)
+	return cp.awaitWithin(ctx, startTimeout, what, m.up)
 }
 
 // awaitWithin waits for a condition, but no longer than the limit and --timeout. If it isn't met at once, it says what it's waiting for.

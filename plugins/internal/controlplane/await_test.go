@@ -65,6 +65,24 @@ func TestAwaitStart(t *testing.T) {
 	}
 }
 
+// A controller that's restarted after the inspection gets as much time as one that was already starting.
+func TestAwaitUpAfterALateRestart(t *testing.T) {
+	for restarted, want := range map[bool]time.Duration{false: readyTimeout, true: readyTimeout + startTimeout} {
+		synctest.Test(t, func(t *testing.T) {
+			w := machinetest.New(t, machinetest.ClusterFile)
+			w.ControlPlane("10.10.0.2")
+			w.Settings.Timeout = 5 * time.Minute
+			cp, began := inspect(t, w, nil, nil), time.Now()
+			if cp.Seed.Running() && restarted {
+				starts(w.Hosts["10.10.0.2"], 1)
+			}
+			if err := cp.awaitUp(t.Context(), cp.Seed); err == nil || time.Since(began) != want {
+				t.Errorf("restarted %v: got %v after %s", restarted, err, time.Since(began))
+			}
+		})
+	}
+}
+
 // TestRestartingControlPlane starts commands while k0s is starting on every controller, such as after a power failure.
 func TestRestartingControlPlane(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)

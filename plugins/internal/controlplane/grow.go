@@ -140,9 +140,7 @@ func (cp *ControlPlane) CheckGrowth(ctx context.Context, members []etcd.Member, 
 	problems = append(problems, cp.checkReady(ctx)...)
 	problems = append(problems, cp.checkVersions()...)
 	problems = append(problems, cp.checkExternalAddress()...)
-	for _, problem := range cp.checkEtcd(ctx, leaving...) {
-		problems = append(problems, cp.Seed.At(problem))
-	}
+	problems = append(problems, cp.checkEtcd(ctx, leaving...)...)
 	for _, problem := range cp.checkAPI(ctx, joining) {
 		problems = append(problems, cp.Seed.At(problem))
 	}

@@ -42,7 +42,7 @@ func TestCheckGrowth(t *testing.T) {
 		"learner that isn't in the file": {[]etcd.Member{etcdtest.Learner(9, "x", "10.10.9.2")}, nil, nil, []string{"x (9) is unreachable", "x (9) is still a learner"}},
 		"member with an error": {nil, nil, func(_ *ControlPlane, e *etcdtest.Cluster) {
 			e.Complaints = []string{"etcdserver: mvcc: database space exceeded"}
-		}, []string{"root@10.10.0.2:22: cp1 (1) reports: etcdserver: mvcc: database space exceeded"}},
+		}, []string{"cp1 (1) reports: etcdserver: mvcc: database space exceeded"}},
 		"another operation": {nil, []runtime.Object{&coordinationv1.Lease{
 			ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: kube.OperationLease},
 			Spec:       coordinationv1.LeaseSpec{HolderIdentity: &holder, AcquireTime: &now, RenewTime: &now},

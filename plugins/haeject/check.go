@@ -36,7 +36,7 @@ func check(ctx context.Context, op *operation.Operation, r removalOptions) (*rem
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return l, cli.Preflight(problems)
+	return l, op.Preflight(ctx, problems)
 }
 
 // checkReplacement does the same as check for a controller with a replacement. It also returns the reasons why the new controller can't
@@ -71,7 +71,7 @@ func checkReplacement(ctx context.Context, op *operation.Operation, r removalOpt
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return l, cli.Preflight(problems)
+	return l, op.Preflight(ctx, problems)
 }
 
 // checkPair returns an error if both controllers are the same host or have the same name. With the same name, their objects in

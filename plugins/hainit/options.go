@@ -101,7 +101,7 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 	if ctx.Err() != nil {
 		return nil, nil, ctx.Err()
 	}
-	return release, syncer, cli.Preflight(problems)
+	return release, syncer, op.Preflight(ctx, problems)
 }
 
 // warnOfDrift names the command for settings that ha-init doesn't change on running hosts.

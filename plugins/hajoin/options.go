@@ -103,7 +103,7 @@ func check(ctx context.Context, op *operation.Operation, g operation.Growth) (jo
 	if ctx.Err() != nil {
 		return join, ctx.Err()
 	}
-	return join, cli.Preflight(problems)
+	return join, op.Preflight(ctx, problems)
 }
 
 // summary prints the outcome and what to do next.

@@ -146,7 +146,7 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 	if !r.formed {
 		i, err := choose(d.candidates, r.voters)
 		if err != nil {
-			return nil, cli.Preflight([]error{err})
+			return nil, op.Preflight(ctx, []error{err})
 		}
 		r.survivor = cp.Controllers[i]
 		if _, r.copy, _ = strings.Cut(d.candidates[i].role, " "); r.copy == "" {
@@ -200,7 +200,7 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return cli.Preflight(problems)
+	return op.Preflight(ctx, problems)
 }
 
 // checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If one responds, it returns

@@ -57,7 +57,7 @@ func (o *Options) restore(ctx context.Context) error {
 		problems = append(op.CheckHosts(), r.check(ctx, op.ControlPlane)...)
 	}
 	if len(problems) > 0 {
-		return cli.Preflight(problems)
+		return op.Preflight(ctx, problems)
 	}
 	if !r.restored && op.ControlPlane.Existed() && op.ControlPlane.Seed.Running() {
 		op.Settings.Report.Warn(fmt.Sprintf("%s already runs the control plane that the backup is from, so the backup isn't restored again",

@@ -13,7 +13,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
@@ -25,7 +24,7 @@ import (
 func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	lb.TolerateFailed(ctx)
-	if err := cli.Preflight(slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
+	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
 	problems := append(loadbalancer.CheckPorts(ctx, cp, nil, true), operation.CheckWorkers(cp, op.Workers)...)
@@ -46,7 +45,7 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return d, cli.Preflight(problems)
+	return d, op.Preflight(ctx, problems)
 }
 
 // checkChanges returns an error if a change isn't possible on a running host.

@@ -101,7 +101,7 @@ func (r *round) race(c command) []result {
 	defer running.Wait()
 	running.Go(func() {
 		time.Sleep(after)
-		r.execute(r.t.Context(), rival)
+		r.rivals = append(r.rivals, r.execute(r.t.Context(), rival))
 	})
 	return []result{r.execute(r.t.Context(), c)}
 }

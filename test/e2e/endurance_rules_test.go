@@ -96,7 +96,7 @@ var rules = []struct {
 		return nil
 	}},
 	{"no command suggests removing a healthy host", func(r *round, seen observation) error {
-		for _, run := range seen.runs {
+		for _, run := range slices.Concat(seen.runs, r.rivals) {
 			for _, line := range removalAdvice.FindAllString(run.stderr, -1) {
 				if !slices.ContainsFunc(r.broken, func(name string) bool { return mentions(line, r.host(name)) }) {
 					return errors.New(line)
@@ -154,8 +154,9 @@ func (r *round) awaitStatus(broken *lab.Host) error {
 			if broken != nil && row.ID == "settings" { // the file may have been edited for ha-update
 				continue
 			}
+			innocent := broken == nil || row.ID == "load-balancers" && !slices.Contains(balancers, broken.Name())
 			for _, text := range slices.Concat(row.Problems, row.Unchecked) {
-				if broken == nil || !mentions(text, broken) {
+				if innocent || !mentions(text, broken) {
 					errs = append(errs, errors.New(text))
 				}
 			}

@@ -78,6 +78,7 @@ type round struct {
 	number  uint64
 	members []string // the controllers before the operation
 	broken  []string // the hosts that it has broken
+	rivals  []result // of the commands that ran beside the operation
 	role    func(names ...string) []member
 	written *ledger
 }

@@ -130,6 +130,41 @@ func (op *Operation) Problems() []error {
 	return append(problems, op.LoadBalancer.Problems()...)
 }
 
+// Preflight returns an error that lists the problems, or nil if there are none. If another command is changing the control plane, it reports
+// only that. The other command's unfinished work looks like problems, and their fixes would harm it.
+func (op *Operation) Preflight(ctx context.Context, problems []error) error {
+	if len(problems) > 0 && op.ControlPlane.Existed() {
+		if err := op.checkUndisturbed(ctx); err != nil {
+			return err
+		}
+	}
+	return cli.Preflight(problems)
+}
+
+// leaseTimeout limits how long checkUndisturbed waits for the API, which may be one of the problems.
+const leaseTimeout = 2 * time.Second
+
+// checkUndisturbed returns an error if another command is running, or has ended since this one began. If it can't tell, it returns nil.
+func (op *Operation) checkUndisturbed(ctx context.Context) error {
+	unlock, err := op.ControlPlane.Lock(ctx)
+	if _, locked := errors.AsType[*host.LockedError](err); locked {
+		return err
+	}
+	if err == nil {
+		unlock()
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	defer cancel()
+	k, err := op.ControlPlane.API(ctx)
+	if err == nil {
+		err = k.CheckNoOperationSince(ctx, op.began)
+	}
+	if _, outdated := errors.AsType[*kube.OutdatedError](err); outdated {
+		return cli.Refuse("%w", err)
+	}
+	return nil
+}
+
 // IfComplete returns the function that lists HAProxy's servers, or nil if hosts are unreachable. Without them, the list would be wrong.
 func (op *Operation) IfComplete(servers loadbalancer.Servers) loadbalancer.Servers {
 	if len(op.Problems()) > 0 {

@@ -2,11 +2,14 @@ package operation
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
@@ -191,6 +194,36 @@ func TestRunLocksAllHosts(t *testing.T) {
 		err := inspected(t, w, nil, nil).Run(t.Context(), steps, nil, func(io.Writer, step.Result) {})
 		if cli.ExitCode(err) != c.code || ran != (c.code == cli.ExitDone) {
 			t.Errorf("%s: got %v, ran %v", address, err, ran)
+		}
+	}
+}
+
+func TestPreflightGivesNoAdviceWhileAnotherCommandRuns(t *testing.T) {
+	released := func(ago time.Duration) *kube.Cluster {
+		return &kube.Cluster{Client: fake.NewClientset(&coordinationv1.Lease{
+			ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.OperationLease},
+			Spec:       coordinationv1.LeaseSpec{RenewTime: &metav1.MicroTime{Time: time.Now().Add(-ago)}},
+		})}
+	}
+	for name, c := range map[string]struct {
+		lock error
+		api  *kube.Cluster
+		code int
+	}{
+		"no other command":  {nil, released(time.Hour), cli.ExitRefused},
+		"locking fails":     {machinetest.ErrBroken, released(time.Hour), cli.ExitRefused},
+		"it's running":      {machinetest.HeldLock(), released(time.Hour), cli.ExitRetry},
+		"it has just ended": {nil, released(time.Second), cli.ExitRetry},
+	} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2")
+		w.Hosts["10.10.1.2"].LockErr = c.lock
+		op := inspected(t, w, etcdtest.New(), c.api)
+		op.began = time.Now().Add(-time.Minute)
+		problem := errors.New("reset this host")
+		err := op.Preflight(t.Context(), []error{problem})
+		if cli.ExitCode(err) != c.code || errors.Is(err, problem) != (c.code == cli.ExitRefused) {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

@@ -121,7 +121,7 @@ func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 	if err := finish("", cp, other).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	d, err := diagnose(t.Context(), cp, time.Now())
+	d, err := diagnose(t.Context(), cp, cp.Controllers, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,6 +130,40 @@ func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 	}
 	if awaited := d.awaited(cp.Controllers); len(awaited) != 1 || awaited[0] != other {
 		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), other.Address)
+	}
+}
+
+func TestNoRecoveryIfTheQuorumHasReturned(t *testing.T) {
+	for name, c := range map[string]struct {
+		leader uint64
+		role   string // of the second controller
+		code   int
+	}{
+		"still lost":                {0, "", cli.ExitDone},
+		"it has returned":           {1, "", cli.ExitRefused},
+		"an earlier run isn't done": {1, roleExcluded, cli.ExitDone},
+	} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2", "10.10.1.2")
+		w.Hosts["10.10.1.2"].Files[k0s.RecoveryPath] = c.role
+		e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
+		e.Leader = c.leader
+		cp := operationtest.New(t, w, e, nil).ControlPlane
+		err := recheck("", cp, &recovery{survivor: cp.Controllers[0], others: cp.Controllers[1:]}).Run(t.Context())
+		if cli.ExitCode(err) != c.code {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestRestoreOnlyOverwritesItsOwnIncompleteData(t *testing.T) {
+	for role, code := range map[string]int{"": cli.ExitRetry, roleRestoring: cli.ExitDone} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2")
+		w.Hosts["10.10.0.2"].Files[k0s.RecoveryPath] = role
+		if err := checkStillEmpty(t.Context(), operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed); cli.ExitCode(err) != code {
+			t.Errorf("role %q: got %v", role, err)
+		}
 	}
 }
 

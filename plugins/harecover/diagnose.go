@@ -39,18 +39,18 @@ type recovery struct {
 // diagnosis is what the controllers report.
 type diagnosis struct {
 	state      etcd.State
-	candidates []candidate // in the order of cp.Controllers
+	candidates []candidate // in the order of the controllers
 	findings   []string
 }
 
-// diagnose asks all controllers about their etcd data. It changes nothing.
-func diagnose(ctx context.Context, cp *controlplane.ControlPlane, now time.Time) (diagnosis, error) {
+// diagnose asks the controllers about their etcd data. It changes nothing.
+func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []*controlplane.Controller, now time.Time) (diagnosis, error) {
 	var d diagnosis
 	var clients map[uint64]controlplane.Etcd
-	d.state, clients, _ = cp.Ask(ctx, cp.Controllers) // those that don't respond are in the findings
-	d.candidates, d.findings = make([]candidate, len(cp.Controllers)), make([]string, len(cp.Controllers))
+	d.state, clients, _ = cp.Ask(ctx, controllers) // those that don't respond are in the findings
+	d.candidates, d.findings = make([]candidate, len(controllers)), make([]string, len(controllers))
 	var mu sync.Mutex
-	err := machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+	err := machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		role, err := m.K0s.RecoveryRole(ctx)
 		if err != nil {
 			return err
@@ -72,7 +72,7 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, now time.Time)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		i := slices.Index(cp.Controllers, m)
+		i := slices.Index(controllers, m)
 		d.candidates[i], d.findings[i] = c, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, finding)
 		return nil
 	})
@@ -89,7 +89,7 @@ const settleTimeout = 15 * time.Second
 func awaitDiagnosis(ctx context.Context, cp *controlplane.ControlPlane, now time.Time) (d diagnosis, err error) {
 	deadline := time.Now().Add(min(settleTimeout, cp.Timeout))
 	for waiting := false; ; waiting = true {
-		if d, err = diagnose(ctx, cp, now); err != nil || d.settled() || time.Now().After(deadline) {
+		if d, err = diagnose(ctx, cp, cp.Controllers, now); err != nil || d.settled() || time.Now().After(deadline) {
 			return d, err
 		}
 		if !waiting {
@@ -128,6 +128,9 @@ func age(ctx context.Context, client controlplane.Etcd, now time.Time) string {
 func (d diagnosis) interrupted() bool {
 	return slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.role != "" })
 }
+
+// working reports whether there's nothing to recover.
+func (d diagnosis) working() bool { return d.state.HasQuorum() && !d.interrupted() }
 
 // awaited returns the reachable controllers that an earlier recovery was adding when it ended.
 func (d diagnosis) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {

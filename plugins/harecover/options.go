@@ -92,7 +92,7 @@ func (o *Options) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if d.state.HasQuorum() && !d.interrupted() {
+	if d.working() {
 		if joining := d.awaited(op.ControlPlane.Controllers); len(joining) > 0 {
 			return o.join(ctx, op, joining)
 		}

@@ -137,6 +137,9 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 		},
 		Run: func(ctx context.Context) error {
 			m := cp.Seed
+			if err := checkStillEmpty(ctx, m); err != nil {
+				return err
+			}
 			text, err := r.config.YAML()
 			if err != nil {
 				return err
@@ -159,4 +162,17 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 			return m.At(m.K0s.MarkRecovery(ctx, r.roleRestored()))
 		},
 	}
+}
+
+// checkStillEmpty returns an error if another run has set up the controller while the user read the question.
+func checkStillEmpty(ctx context.Context, m *controlplane.Controller) error {
+	role, err := m.K0s.RecoveryRole(ctx)
+	if err != nil || role == roleRestoring {
+		return m.At(err)
+	}
+	data, err := m.K0s.HasEtcdData(ctx)
+	if data {
+		return cli.Refuse("%w", &kube.OutdatedError{})
+	}
+	return m.At(err)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -25,6 +26,7 @@ import (
 func steps(op *operation.Operation, r *recovery) []step.Step {
 	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
 	return []step.Step{
+		recheck("Check that recovery is still needed", cp, r),
 		stopAll("Stop k0s", s, r),
 		route("Send traffic only to the survivor", lb, r),
 		copyData("Copy the survivor's etcd data", r),
@@ -63,6 +65,17 @@ func (r *recovery) unlessFormed(s step.Step) step.Step {
 	})
 }
 
+// recheck refuses to continue if etcd works again. While the user read the questions, the network or another run may have repaired it.
+func recheck(title string, cp *controlplane.ControlPlane, r *recovery) step.Step {
+	return step.Step{ID: "check-recovery", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
+		d, err := diagnose(ctx, cp, append([]*controlplane.Controller{r.survivor}, r.others...), time.Now())
+		if err == nil && d.working() {
+			err = cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run `kubectl ha-status`")
+		}
+		return err
+	}}
+}
+
 // stopAll stops k0s on all reachable controllers. The others stay stopped even if they're restarted.
 func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 	stop := func(ctx context.Context, m *controlplane.Controller, role string) error {
@@ -72,6 +85,7 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 		if err := m.K0s.Halt(ctx); err != nil {
 			return m.At(err)
 		}
+		m.MarkStopped()
 		s.Report.Host(m.Name()).Done("stopped")
 		return nil
 	}

@@ -92,7 +92,7 @@ func (conn *connection) checkAction(ctx context.Context, c clusterState, a actio
 		return err
 	}
 	if err := a.check(c); err != nil {
-		return cli.Refuse("can't safely %s:\n  %s", a.name, indented(err.Error()))
+		return cli.Refuse("can't safely %s:\n  %w", a.name, indentedError{err})
 	}
 	if !a.changesMembership {
 		return nil
@@ -110,6 +110,13 @@ func (conn *connection) checkAction(ctx context.Context, c clusterState, a actio
 	}
 	return nil
 }
+
+// indentedError indents the lines of an error. It keeps the causes, which decide the exit code.
+type indentedError struct{ error }
+
+func (e indentedError) Error() string { return indented(e.error.Error()) }
+
+func (e indentedError) Unwrap() error { return e.error }
 
 // through returns the client of a member that responded.
 func (c clusterState) through(m etcd.Member) controlplane.Etcd { return c.clients[m.ID] }

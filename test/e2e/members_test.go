@@ -330,11 +330,10 @@ func (s *site) membersFrozen() {
 	if m := list.member(frozen); m.Status != "unreachable" || list.count("healthy") != 2 || list.Quorum.MayFail != 0 {
 		s.t.Errorf("only %s must be unreachable, but got %+v", frozen, list)
 	}
-	for _, args := range [][]string{
-		{"remove", other, "-y"}, {"remove", leader, "-y"}, {"defrag", "-y"}, {"move-leader", frozen, "-y"},
-	} {
-		s.etcdMembers(3, append(args, "--timeout", briefly)...)
-	}
+	s.etcdMembers(3, "remove", other, "-y", "--timeout", briefly) // etcd would lose its quorum
+	s.etcdMembers(3, "remove", leader, "-y", "--timeout", briefly)
+	s.etcdMembers(4, "defrag", "-y", "--timeout", briefly) // the only problem is the unreachable host
+	s.etcdMembers(4, "move-leader", frozen, "-y", "--timeout", briefly)
 	s.etcdMembers(0, "move-leader", other, "-y", "--timeout", briefly) // this has to work in an unhealthy cluster
 	s.etcdMembers(0, "snapshot", s.path("unhealthy.db"), "--timeout", briefly)
 }

@@ -47,7 +47,7 @@ func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Serv
 			if lb.Config.Check != config.CheckReadyz {
 				return "the cluster file sets check: " + string(lb.Config.Check), nil
 			}
-			if slices.ContainsFunc(lb.working(), (*HAProxyMachine).needsCertificate) {
+			if slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate) {
 				return "", nil
 			}
 			return lb.upToDate(ctx, servers) // an interrupted run may have issued the certificate
@@ -77,7 +77,7 @@ func (h *HAProxyMachine) needsCertificate() bool { return !h.certified || h.rene
 // certify issues a client certificate for every HAProxy that needs one. The certificate only grants what every authenticated user can
 // do, such as reading /readyz.
 func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
-	if !slices.ContainsFunc(lb.working(), (*HAProxyMachine).needsCertificate) {
+	if !slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate) {
 		return nil
 	}
 	ca, client, err := issue(ctx)

@@ -56,7 +56,7 @@ func (lb *LoadBalancer) skipUnless(t Target, reason string, states ...haproxy.Ad
 func (lb *LoadBalancer) detailEach(what string) func(context.Context) ([]string, error) {
 	return func(context.Context) ([]string, error) {
 		var lines []string
-		for _, h := range lb.working() {
+		for _, h := range lb.Working() {
 			lines = append(lines, h.Conn.Name()+": "+what)
 		}
 		return lines, nil

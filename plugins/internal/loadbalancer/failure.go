@@ -29,7 +29,7 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 	if config.SameAddress(h.Entry.Address(), lb.Config.Address) {
 		return false
 	}
-	for _, other := range lb.working() {
+	for _, other := range lb.Working() {
 		if other == h {
 			continue
 		}
@@ -49,8 +49,8 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 	return false
 }
 
-// working returns the hosts that haven't failed.
-func (lb *LoadBalancer) working() []*HAProxyMachine { return withoutFailed(lb.Hosts) }
+// Working returns the hosts that haven't failed.
+func (lb *LoadBalancer) Working() []*HAProxyMachine { return withoutFailed(lb.Hosts) }
 
 func withoutFailed(hosts []*HAProxyMachine) []*HAProxyMachine {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h *HAProxyMachine) bool { return h.failed.Load() })
@@ -59,7 +59,7 @@ func withoutFailed(hosts []*HAProxyMachine) []*HAProxyMachine {
 // Each calls a function for all hosts in parallel. Each error names its host, and doesn't stop the others. If a host fails during the run,
 // the run continues without it.
 func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *HAProxyMachine) error) error {
-	return machine.Each(ctx, lb.working(), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
+	return machine.Each(ctx, lb.Working(), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		err := f(ctx, h)
 		if errors.Is(err, host.ErrDisconnected) && lb.tolerate(ctx, h, err) {
 			return nil

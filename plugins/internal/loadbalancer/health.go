@@ -66,7 +66,7 @@ func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller
 		return k.Ready(ctx)
 	}
 	other := controller
-	if hosts := lb.working(); len(hosts) > 0 {
+	if hosts := lb.Working(); len(hosts) > 0 {
 		other = hosts[0].Conn
 	}
 	if err = ready(nil); err != nil && ready(other.DialContext) == nil {

@@ -192,7 +192,7 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 			}
 		}
 	}
-	for _, h := range op.LoadBalancer.Hosts {
+	for _, h := range op.LoadBalancer.Working() {
 		for _, m := range controllers {
 			for _, port := range all {
 				toController(h.Conn, m, port)

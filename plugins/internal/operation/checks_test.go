@@ -241,3 +241,20 @@ func TestCheckRoutes(t *testing.T) {
 	w.Hosts["10.10.4.10"].Dial, w.Hosts["10.10.0.2"].Dial = nil, nil
 	machinetest.ExpectProblems(t, inspected(t, w, nil, nil).CheckRoutes(t.Context()))
 }
+
+// Once a run continues without a load balancer, that host must not stop it later.
+func TestFailedLoadBalancerStaysTolerated(t *testing.T) {
+	const failed = "10.10.4.11"
+	w := machinetest.New(t, machinetest.ClusterFile+"    - ssh: {address: "+failed+", user: root}\n  address: 10.10.4.100\n")
+	op := inspected(t, w, nil, nil)
+	h := w.Hosts[failed]
+	h.Fail["run true"], h.LockErr = host.ErrDisconnected, host.ErrDisconnected
+	h.Dial = func(string, string) (net.Conn, error) { return nil, host.ErrDisconnected }
+	if err := op.LoadBalancer.Ping(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	machinetest.ExpectProblems(t, op.CheckRoutes(t.Context()))
+	if _, _, err := op.lock(t.Context()); err != nil {
+		t.Error(err)
+	}
+}

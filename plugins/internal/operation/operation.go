@@ -254,7 +254,7 @@ func (op *Operation) Close() {
 // if the Lease is lost.
 func (op *Operation) lock(ctx context.Context) (locked context.Context, unlock func(), err error) {
 	var balancers []machine.Conn
-	for _, h := range op.LoadBalancer.Hosts {
+	for _, h := range op.LoadBalancer.Working() {
 		balancers = append(balancers, h.Conn)
 	}
 	unlockControllers, err := op.ControlPlane.Lock(ctx)

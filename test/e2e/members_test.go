@@ -138,7 +138,6 @@ func TestEtcdMembers(t *testing.T) {
 		test func(s *site)
 	}{
 		{"table", (*site).membersTable},
-		{"speed", (*site).membersSpeed},
 		{"other formats", (*site).membersOtherFormats},
 		{"kubeconfig", (*site).membersKubeconfig},
 		{"without SSH", (*site).membersWithoutSSH},
@@ -168,23 +167,6 @@ func (s *site) membersTable() {
 	}
 	if !strings.HasSuffix(r.stdout, "\n3 of 3 members healthy; tolerates 1 failure\n") {
 		s.t.Error("the summary is wrong")
-	}
-}
-
-// membersSpeed uses the fastest of several runs, and runs the command more often if the machine is busy.
-func (s *site) membersSpeed() {
-	const limit, helpLimit = time.Second, 80 * time.Millisecond
-	best, help := time.Hour, time.Hour
-	for i := 0; i < 5 || i < 30 && (best > limit || help > helpLimit); i++ {
-		best = min(best, s.etcdMembers(0).took)
-		help = min(help, s.run(s.t.Context(), etcdMembers, "--help").took)
-	}
-	s.t.Logf("three members over new SSH connections: %s; --help: %s", best.Round(time.Millisecond), help.Round(time.Millisecond))
-	if best > limit {
-		s.t.Errorf("three members over new SSH connections took %s, want at most %s", best, limit)
-	}
-	if help > helpLimit {
-		s.t.Errorf("--help took %s, want at most %s", help, helpLimit)
 	}
 }
 

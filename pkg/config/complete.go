@@ -40,7 +40,7 @@ func (f *File) complete() (problems, warnings Problems) {
 	c.ownBalancing()
 	c.hosts()
 	c.forwarded()
-	c.keys()
+	c.Cluster.ShareKeys(c.lb.Hosts)
 	c.ports()
 	c.address()
 	c.machines()
@@ -122,15 +122,15 @@ func (c *completion) forwarded() {
 	}
 }
 
-// keys makes load balancer hosts without a keyPath, such as those from --lb, try the keys of the cluster's hosts.
-func (c *completion) keys() {
+// ShareKeys makes load balancer hosts without a keyPath, such as those from --lb, try the keys of the cluster's hosts.
+func (c *Cluster) ShareKeys(balancers []*HAProxyEntry) {
 	var keys []string
-	for _, h := range c.Cluster.Hosts {
+	for _, h := range c.Hosts {
 		if s := h.Conn.SSH; s != nil && s.KeyPath != "" && !slices.Contains(keys, s.KeyPath) {
 			keys = append(keys, s.KeyPath)
 		}
 	}
-	for _, h := range c.lb.Hosts {
+	for _, h := range balancers {
 		if s := h.Conn.SSH; s != nil && s.KeyPath == "" {
 			s.OtherKeys = keys
 		}

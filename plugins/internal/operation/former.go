@@ -34,6 +34,7 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 			})
 		}
 	}
+	op.Options.Cluster.Cluster.ShareKeys(file.Hosts) // the ConfigMap only has the paths of keys in the home directory
 	op.former = loadbalancer.New(op.Settings, &file)
 	op.former.Inspect(ctx, op.connect)
 	// The cluster file may list the same machine under another name.

@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,11 +28,15 @@ func TestFormerBalancers(t *testing.T) {
 		Data:       map[string]string{kube.NoteKey: machinetest.ClusterFile + "    - ssh: {address: " + removed + ", user: root}\n  address: " + moved + "\n"},
 	})
 	op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
+	op.Options.Cluster.Cluster.Hosts[0].Conn.SSH.KeyPath = "/srv/key"
 	former, err := op.FormerBalancers(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(former.Hosts) != 1 || former.Hosts[0].Facts.Hostname != "lb3" {
-		t.Errorf("got %d former load balancers, want only lb3", len(former.Hosts))
+		t.Fatalf("got %d former load balancers, want only lb3", len(former.Hosts))
+	}
+	if keys := former.Hosts[0].Entry.Conn.SSH.OtherKeys; !slices.Contains(keys, "/srv/key") {
+		t.Errorf("it tries the keys %q, but not the one in the cluster file", keys)
 	}
 }

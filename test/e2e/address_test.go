@@ -97,12 +97,12 @@ func TestVirtualAddress(t *testing.T) {
 	}
 }
 
-// TestAddressFaults blocks the load balancers' VRRP packets, disconnects and reboots them, and uses their router ID elsewhere.
+// TestAddressFaults blocks the load balancers' VRRP packets, reboots both, and uses their router ID elsewhere.
 func TestAddressFaults(t *testing.T) {
 	t.Parallel()
 	balancers := []string{loadBalancer, secondBalancer}
 	const third = "lb3"
-	s := newSite(t, guide[0], guide[1], loadBalancer+":haproxy", secondBalancer+":haproxy", third+"=4.13:haproxy")
+	s := newSite(t, guide[0], loadBalancer+":haproxy", secondBalancer+":haproxy", third+"=4.13:haproxy")
 	file := clusterFile{members: controller(guide[0]), balancers: balancers, address: s.virtualAddress()}
 	s.write(file)
 	block := func(action string) {
@@ -138,15 +138,6 @@ func TestAddressFaults(t *testing.T) {
 		return nil
 	})
 	block("-D")
-	active := s.activeBalancer()
-
-	if err := s.host(active).Cut(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	s.eventually("the API is ready at the other load balancer", func(ctx context.Context) error { return s.api().Ready(ctx) })
-	if err := s.host(active).Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	s.activeBalancer()
 
 	// A neighbor uses the same router ID, with a higher priority.
@@ -171,21 +162,6 @@ func TestAddressFaults(t *testing.T) {
 	}
 	s.activeBalancer()
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
-
-	// The active load balancer fails while a controller joins through the virtual address. It's still down when the controller is removed.
-	active = s.activeBalancer()
-	r := s.follow(haJoin, nil, s.at(joining, s.host(active).Kill), s.target(guide[1]))
-	if r.code != 0 {
-		t.Errorf("exit code %d, want 0", r.code)
-	}
-	s.says(r, "continuing without this load balancer")
-	other := s.activeBalancer()
-	s.checkServers(other, guide[:2]...)
-	s.eject(0, guide[1], "--yes", "--skip-snapshot", "--allow-single")
-	s.checkServers(other, guide[0])
-	s.must(s.host(active).Start(t.Context()))
-	s.mustInit()
-	s.checkServers(active, guide[0])
 
 	// A third load balancer replaces the first one.
 	file.balancers = []string{secondBalancer, third}

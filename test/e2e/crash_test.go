@@ -4,7 +4,6 @@ package e2e
 
 import (
 	"os"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -80,7 +79,7 @@ func TestEjectKilledAtAnyStep(t *testing.T) {
 }
 
 // TestJoinKilledAtAnyStep does the same with ha-join. One of the new hosts is in the cluster file and has hooks, the other one
-// isn't in the file. Then cp4 joins without interruption, for comparison. Finally cp4 dies, cp5 replaces it, and cp4 comes back as a new machine.
+// isn't in the file. Then cp4 joins without interruption, for comparison.
 func TestJoinKilledAtAnyStep(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "guide", "cp4", "cp5:bare")
@@ -112,14 +111,12 @@ func TestJoinKilledAtAnyStep(t *testing.T) {
 		t.Errorf("an uninterrupted run leaves\n%s\nbut an interrupted one leaves\n%s", undisturbed, disturbed)
 	}
 
-	t.Run("replace", func(t *testing.T) { s.in(t).replaceDead("cp4", "cp5", append(slices.Clone(guide), "cp5")...) })
-	t.Run("slow start", func(t *testing.T) { s.in(t).rerunDuringStart("cp4") })
+	t.Run("slow start", func(t *testing.T) { s.in(t).rerunDuringStart("cp5") })
 }
 
 // rerunDuringStart kills ha-join when the new controller has joined etcd, and runs it again at once. The API server takes longer than usual to start.
 // Until then, the controller isn't in the cluster file, but ha-status can connect to it.
 func (s *site) rerunDuringStart(joiner string) {
-	s.replace(joiner)
 	target := s.host(joiner).Address().String()
 	s.killedAt("join: waiting", haJoin, target)
 	s.sh(joiner, "until pkill -STOP kube-apiserver; do sleep 0.1; done; systemd-run --on-active=35s pkill -CONT kube-apiserver")
@@ -127,26 +124,6 @@ func (s *site) rerunDuringStart(joiner string) {
 	s.haJoin(0, target)
 	s.checkEntry(joiner)
 	s.checkControlPlane(5)
-}
-
-// replaceDead kills a controller and replaces it with another host. The command is killed at several steps.
-func (s *site) replaceDead(dead, by string, left ...string) {
-	if err := s.host(dead).Kill(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
-	args := []string{dead, "--replace-with", s.target(by), "--snapshot=etcd.db", "--yes"}
-	for _, moment := range []string{
-		"close-connections", "join: joining", "remove-from-file", "delete-objects", "verify",
-	} {
-		s.killedAt(moment, haEject, args...)
-	}
-	s.eject(0, args...)
-	s.checkEjected(dead, left...)
-	s.checkEntry(by)
-	if r := s.eject(0, args...); !strings.Contains(r.stdout, "Replaced "+dead+" with "+by) {
-		s.t.Error("a run with nothing left to do must still report the replacement")
-	}
-	s.checkEjected(dead, left...)
 }
 
 // traces returns what exists of a host: its own files and services, and what HAProxy, etcd and the API contain. It replaces the

@@ -14,10 +14,18 @@ import (
 
 // These functions delete the objects of a removed controller. If an object no longer exists, that's not an error.
 
-// DeleteNode deletes a Node. Kubernetes then deletes its pods.
+// DeleteNode deletes a Node. Kubernetes deletes its pods up to a minute later (Kubernetes v1.36, pkg/controller/podgc), and only then
+// replaces them. So this deletes the syncer's pods at once. That's safe even if they still run, because they elect a leader.
 func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
-	return deleteError("Node", name, c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{}))
+	if err := deleteError("Node", name, c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{})); err != nil {
+		return err
+	}
+	return deleteError("the syncer's pods on", name, c.Client.CoreV1().Pods(SyncerNamespace).DeleteCollection(ctx,
+		*metav1.NewDeleteOptions(0), metav1.ListOptions{LabelSelector: syncerLabel, FieldSelector: "spec.nodeName=" + name}))
 }
+
+// syncerLabel selects the syncer's pods.
+const syncerLabel = "app.kubernetes.io/name=ha-syncer"
 
 // DeleteControlNode deletes a ControlNode, k0s's object for a controller.
 func (c *Cluster) DeleteControlNode(ctx context.Context, name string) error {

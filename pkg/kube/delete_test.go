@@ -95,3 +95,15 @@ func TestDeleteLeaderLeases(t *testing.T) {
 		t.Errorf("got %v, %v", left, err)
 	}
 }
+
+func TestDeleteNodeDeletesOnlyItsSyncerPods(t *testing.T) {
+	client := fake.NewClientset()
+	if err := (&Cluster{Client: client}).DeleteNode(t.Context(), "cp1"); err != nil {
+		t.Fatal(err)
+	}
+	actions := client.Actions()
+	last, ok := actions[len(actions)-1].(clienttesting.DeleteCollectionAction)
+	if !ok || last.GetNamespace() != SyncerNamespace || last.GetListRestrictions().Fields.String() != "spec.nodeName=cp1" {
+		t.Errorf("got %v", actions)
+	}
+}

@@ -173,6 +173,24 @@ func (c *Cluster) CheckNoOperationSince(ctx context.Context, since time.Time) er
 	return nil
 }
 
+// RecordOperation is for commands that started while the API was down, and so don't hold the Lease. It updates the Lease as if it was just
+// released, so that CheckNoOperationSince notices them. It doesn't change a Lease that has a holder.
+func (c *Cluster) RecordOperation(ctx context.Context) error {
+	lease, err := c.operationLease(ctx)
+	if err != nil || lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity != "" {
+		return err
+	}
+	leases := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem)
+	lease.Spec.RenewTime = new(metav1.NowMicro())
+	if lease.Name == "" {
+		lease.Name = OperationLease
+		_, err = leases.Create(ctx, lease, metav1.CreateOptions{})
+	} else {
+		_, err = leases.Update(ctx, lease, metav1.UpdateOptions{})
+	}
+	return err
+}
+
 // heldBy returns an error with the Lease's holder, or nil if the Lease is free, expired or abandoned.
 func heldBy(lease *coordinationv1.Lease, abandoned func(holder string) bool, now time.Time) *OperationHeldError {
 	holder := lease.Spec.HolderIdentity

@@ -192,3 +192,16 @@ func TestCheckNoOperationSince(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordOperation(t *testing.T) {
+	c := &Cluster{Client: fake.NewClientset()}
+	for range 2 { // without and with a Lease
+		began := time.Now().Add(-time.Microsecond)
+		if err := c.RecordOperation(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if c.CheckNoOperationSince(t.Context(), began) == nil || c.CheckOperation(t.Context(), nil) != nil {
+			t.Error("the Lease must show the operation, but must not be held")
+		}
+	}
+}

@@ -141,7 +141,7 @@ func (op *Operation) Preflight(ctx context.Context, problems []error) error {
 	return cli.Preflight(problems)
 }
 
-// leaseTimeout limits how long checkUndisturbed waits for the API, which may be one of the problems.
+// leaseTimeout limits requests for the Lease that a command can do without. The API may not respond.
 const leaseTimeout = 2 * time.Second
 
 // checkUndisturbed returns an error if another command is running, or has ended since this one began. If it can't tell, it returns nil.
@@ -202,6 +202,7 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 		}
 		return err
 	}
+	op.record(locked)
 	if synced {
 		op.awaitObjects(locked)
 		unlock()
@@ -212,6 +213,15 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 		printRemaining(o.Out, op.remaining)
 	})
 	return errors.Join(err, op.failures())
+}
+
+// record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors don't matter.
+func (op *Operation) record(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
+	defer cancel()
+	if k, err := op.ControlPlane.API(ctx); err == nil {
+		_ = k.RecordOperation(ctx)
+	}
 }
 
 // RunReadOnly runs steps that change nothing on the hosts. It needs no lock, so it also works without a quorum, and while another command

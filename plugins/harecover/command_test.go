@@ -182,13 +182,14 @@ func TestFailedRerunDoesNotStartTheFormerControlPlane(t *testing.T) {
 func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2", "10.10.1.2")
-	cp, other := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane, w.Hosts["10.10.1.2"]
+	other := w.Hosts["10.10.1.2"]
 	other.Answer = func(command string) (string, error) {
 		if strings.HasPrefix(command, "for f in") {
 			return "/etc/cni\n/opt/cni\n" + k0s.RecoveryPath, nil
 		}
 		return "", nil
 	}
+	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
 	err := reset("", w.Settings, &recovery{others: cp.Controllers[1:]}).Run(t.Context())
 	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "rm -rf -- "+k0s.RecoveryPath) {
 		t.Errorf("got %v after:\n%s", err, did)

@@ -36,6 +36,13 @@ func (r *restoration) roleRestored() string {
 	return "restored " + r.backup.Taken.UTC().Format(time.RFC3339)
 }
 
+func (r *restoration) skipIfRestored(context.Context) (string, error) {
+	if r.restored {
+		return "already done", nil
+	}
+	return "", nil
+}
+
 // restore restores the backup on the first controller. It does nothing if that controller already runs the backup's control plane.
 func (o *Options) restore(ctx context.Context) error {
 	r := &restoration{path: o.FromBackup}
@@ -110,6 +117,10 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 	cp, s := op.ControlPlane, op.Settings
 	first := []*machine.Machine{cp.Seed.Machine}
 	return []step.Step{
+		{
+			ID: "check-empty", Title: "Check for existing data", ReadOnly: true, Skip: r.skipIfRestored,
+			Run: func(ctx context.Context) error { return checkStillEmpty(ctx, cp.Seed) },
+		},
 		machine.Prepare("Set the hostname and copy files", s, first),
 		machine.RunHooks(`Run "before" hooks`, s, first, "before"),
 		machine.InstallK0s("Install the k0s binary", s, r.release),
@@ -126,20 +137,12 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 	return step.Step{
 		ID:    "restore-backup",
 		Title: title,
-		Skip: func(context.Context) (string, error) {
-			if r.restored {
-				return "already done", nil
-			}
-			return "", nil
-		},
+		Skip:  r.skipIfRestored,
 		Detail: func(ctx context.Context) ([]string, error) {
 			return cp.Seed.DetailConfig(ctx, r.config, "restore "+r.path+", write k0s.yaml, install k0s")
 		},
 		Run: func(ctx context.Context) error {
 			m := cp.Seed
-			if err := checkStillEmpty(ctx, m); err != nil {
-				return err
-			}
 			text, err := r.config.YAML()
 			if err != nil {
 				return err

@@ -40,7 +40,7 @@ func (o *unscheduleOptions) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := cli.Preflight(op.Problems()); err != nil {
+	if err := op.Preflight(ctx, op.Problems()); err != nil {
 		return err
 	}
 	steps := []step.Step{controlplane.UnscheduleBackups("Remove the backup timer", op.ControlPlane)}

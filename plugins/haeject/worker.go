@@ -41,7 +41,7 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 		return &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the new one to the cluster file, "+
 			"and run `kubectl ha-init`", w.name())}
 	}
-	if err := cli.Preflight(w.check(ctx, op.ControlPlane)); err != nil {
+	if err := op.Preflight(ctx, w.check(ctx, op.ControlPlane)); err != nil {
 		return err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {

@@ -185,7 +185,7 @@ func TestRolesAreMinimal(t *testing.T) {
 			names[role.Namespace] = append(names[role.Namespace], rule.ResourceNames...)
 		}
 	}
-	want := map[string][]string{"kube-system": {kube.OperationLease}, "default": nil, "kubectl-ha": {syncer.LeaderLease, syncer.StatusConfigMap}}
+	want := map[string][]string{"kube-system": {kube.OperationLease}, "default": nil, "kubectl-ha": {kube.SyncerLease, syncer.StatusConfigMap}}
 	if !reflect.DeepEqual(names, want) {
 		t.Errorf("the Roles give access to %v", names)
 	}

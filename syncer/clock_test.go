@@ -8,6 +8,8 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // The clocks of two replicas can differ or jump. A Lease stays valid for as long as the other replica sees that it's renewed,
@@ -18,7 +20,7 @@ func TestLeaderElectionWithWrongClock(t *testing.T) {
 			in(t, func(t *testing.T) {
 				a, holder := newAPI(), "other"
 				leases := a.CoordinationV1().Leases("kubectl-ha")
-				lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: LeaderLease}, Spec: coordinationv1.LeaseSpec{HolderIdentity: &holder}}
+				lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: kube.SyncerLease}, Spec: coordinationv1.LeaseSpec{HolderIdentity: &holder}}
 				renew := func(at time.Time) {
 					renewed, seconds := metav1.NewMicroTime(at), int32(15)
 					lease.Spec.RenewTime, lease.Spec.LeaseDurationSeconds = &renewed, &seconds

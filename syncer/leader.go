@@ -9,11 +9,9 @@ import (
 	coordinationv1client "k8s.io/client-go/kubernetes/typed/coordination/v1"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
-)
 
-// LeaderLease is the name of the Lease that the active replica holds, in the syncer's namespace. Only this replica changes load
-// balancers.
-const LeaderLease = "ha-syncer"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
 
 // leadership runs the leader election for one replica.
 type leadership struct {
@@ -56,9 +54,9 @@ func (l *leadership) once(ctx context.Context, lead func(context.Context)) error
 	ended := make(chan struct{})
 	started := make(chan struct{})
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
-		Name: LeaderLease,
+		Name: kube.SyncerLease,
 		Lock: &resourcelock.LeaseLock{
-			LeaseMeta:  metav1.ObjectMeta{Namespace: l.namespace, Name: LeaderLease},
+			LeaseMeta:  metav1.ObjectMeta{Namespace: l.namespace, Name: kube.SyncerLease},
 			Client:     l.leases,
 			LockConfig: resourcelock.ResourceLockConfig{Identity: l.identity},
 		},

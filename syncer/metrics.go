@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper/wire"
 )
 
@@ -102,7 +103,7 @@ func (m *metrics) observe(lb string, report *wire.Report) {
 	counts := map[string]map[string]int{}
 	for _, s := range report.Servers {
 		if counts[s.Backend] == nil {
-			counts[s.Backend] = map[string]int{"up": 0, "down": 0, "drain": 0, "maint": 0}
+			counts[s.Backend] = map[string]int{"up": 0, kube.ServerDown: 0, "drain": 0, "maint": 0}
 		}
 		if !s.Unused {
 			counts[s.Backend][stateOf(s)]++
@@ -120,7 +121,7 @@ func stateOf(s wire.ServerState) string {
 	case s.Up:
 		return "up"
 	case s.Admin == "ready":
-		return "down"
+		return kube.ServerDown
 	}
 	return s.Admin
 }

@@ -221,7 +221,7 @@ func TestSyncerFollowsEtcdMembers(t *testing.T) {
 		t.Errorf("HAProxy had %s and now has %s", before, got)
 	}
 	stop()
-	lease, err := a.CoordinationV1().Leases("kubectl-ha").Get(t.Context(), LeaderLease, metav1.GetOptions{})
+	lease, err := a.CoordinationV1().Leases("kubectl-ha").Get(t.Context(), kube.SyncerLease, metav1.GetOptions{})
 	if err != nil || lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity != "" {
 		t.Errorf("the Lease wasn't released: %+v, %v", lease, err)
 	}

@@ -45,7 +45,7 @@ func statusOf(lb LoadBalancer, controllers []Controller, o outcome) Status {
 	if o.report.Process != nil {
 		status.HAProxy = o.report.Process.Version
 	}
-	order := []string{"up", "down", "drain", "maint"}
+	order := []string{"up", kube.ServerDown, "drain", "maint"}
 	for _, s := range o.report.Servers {
 		if s.Unused {
 			continue
@@ -153,7 +153,7 @@ func (t *reporter) announce(lb LoadBalancer, controllers []Controller, before, s
 		case is == "up":
 			t.events.Event(nodeReference(c), corev1.EventTypeNormal, "LoadBalancerServing",
 				"HAProxy on "+lb.Address+" sends traffic to this controller")
-		case was == "up" && is != "down":
+		case was == "up" && is != kube.ServerDown:
 			t.events.Event(nodeReference(c), corev1.EventTypeNormal, "LoadBalancerDrained",
 				"HAProxy on "+lb.Address+" sends no new connections to this controller")
 		case was == "up":

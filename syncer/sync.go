@@ -27,7 +27,7 @@ const (
 	refused   result = "refused"            // the change isn't safe
 	unchecked result = kube.SyncerUnchecked // a server fails its health check
 	stopped   result = "stopped"            // HAProxy isn't running
-	busy      result = "busy"               // another process is changing this HAProxy
+	busy      result = kube.SyncerBusy      // another process is changing this HAProxy
 	failed    result = "error"
 )
 

@@ -178,9 +178,12 @@ func TestRows(t *testing.T) {
 		{"hosts that aren't members, and a member that isn't in the file", Machines(nil, different.Problems()...)},
 		{"a removed host in the ConfigMap", Machines(nil, Membership{Hosts: []ControllerState{{Name: "cp9", Address: "10.10.9.2"}}}.Problems()...)},
 
-		{"the syncer is running", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, nil, now)},
-		{"the syncer has a problem", Syncer([]kube.SyncerStatus{status("error", "no route to host")}, nil, now)},
-		{"no syncer", Syncer(nil, nil, now)},
+		{"the syncer is running", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, now.Add(-2*time.Second), nil, now)},
+		{"the syncer has a problem", Syncer([]kube.SyncerStatus{status("error", "no route to host")}, now, nil, now)},
+		{"the syncer has stopped", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, now.Add(-5*time.Minute), nil, now)},
+		{"the syncer is running, but this machine's clock is ahead", Syncer([]kube.SyncerStatus{status(kube.SyncerSuccess, "")}, now, nil,
+			ClusterTime([]MachineState{{ClockOffset: -time.Hour}, {}, {ClockOffset: -time.Hour}}, now.Add(time.Hour)))},
+		{"no syncer", Syncer(nil, time.Time{}, nil, now)},
 
 		{"scheduled backups", backups(3*time.Hour, 7*time.Hour)},
 		{"a late backup", backups(3*time.Hour, 25*time.Hour)},

@@ -58,8 +58,7 @@ func CheckClocks(machines []MachineState) []error {
 	if len(machines) == 0 {
 		return nil
 	}
-	sorted := slices.Clone(machines)
-	slices.SortStableFunc(sorted, func(a, b MachineState) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
+	sorted := byClock(machines)
 	middle := sorted[len(sorted)/2]
 	var problems []error
 	for _, m := range sorted {
@@ -70,4 +69,16 @@ func CheckClocks(machines []MachineState) []error {
 		}
 	}
 	return problems
+}
+
+// ClusterTime converts a time on this machine to the median clock of the hosts. Without hosts, it doesn't change the time.
+func ClusterTime(machines []MachineState, local time.Time) time.Time {
+	if len(machines) == 0 {
+		return local
+	}
+	return local.Add(byClock(machines)[len(machines)/2].ClockOffset)
+}
+
+func byClock(machines []MachineState) []MachineState {
+	return slices.SortedStableFunc(slices.Values(machines), func(a, b MachineState) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
 }

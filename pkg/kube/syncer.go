@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -20,16 +21,20 @@ const (
 	SyncerNamespace = "kubectl-ha"
 	// SyncerStatusName is the syncer's ConfigMap with the status of each load balancer: one entry each, with a SyncerStatus in JSON.
 	SyncerStatusName = "ha-syncer-status"
+	// SyncerLease is the Lease that the active replica holds, in the syncer's namespace. Only this replica changes load balancers.
+	SyncerLease = "ha-syncer"
 )
 
-// Results of a SyncerStatus that need no action.
+// Results of a SyncerStatus that the plugins distinguish.
 const (
 	SyncerSuccess   = "success"
 	SyncerPostponed = "postponed" // a command is changing the control plane
+	SyncerBusy      = "busy"      // another process is changing this HAProxy
+	SyncerUnchecked = "unchecked" // a server fails its health check
 )
 
-// SyncerUnchecked is the result of a SyncerStatus if a server fails its health check.
-const SyncerUnchecked = "unchecked"
+// ServerDown is the state of a ServerStatus if the server fails its health check.
+const ServerDown = "down"
 
 // SyncerStatus is the syncer's status for one load balancer.
 type SyncerStatus struct {
@@ -45,6 +50,9 @@ type SyncerStatus struct {
 	// Since is the time of the last change to this status, by the syncer's clock.
 	Since metav1.Time `json:"since"`
 }
+
+// Blocked reports whether the syncer waits for a lock on the control plane or on this load balancer.
+func (s SyncerStatus) Blocked() bool { return s.Result == SyncerPostponed || s.Result == SyncerBusy }
 
 // ServerStatus is the status of a server. If it differs between backends, State is the worst one.
 type ServerStatus struct {
@@ -72,6 +80,18 @@ func (c *Cluster) SyncerStatuses(ctx context.Context) ([]SyncerStatus, error) {
 	}
 	slices.SortFunc(statuses, func(a, b SyncerStatus) int { return cmp.Compare(a.LoadBalancer, b.LoadBalancer) })
 	return statuses, nil
+}
+
+// SyncerRenewal returns when the syncer last renewed its Lease, by its own clock. Without a Lease, it returns the zero time.
+func (c *Cluster) SyncerRenewal(ctx context.Context) (time.Time, error) {
+	lease, err := c.Client.CoordinationV1().Leases(SyncerNamespace).Get(ctx, SyncerLease, metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return time.Time{}, fmt.Errorf("reading Lease %s/%s: %w", SyncerNamespace, SyncerLease, err)
+	}
+	if err != nil || lease.Spec.RenewTime == nil {
+		return time.Time{}, nil
+	}
+	return lease.Spec.RenewTime.Time, nil
 }
 
 // MarkEtcdMember sets DrainAnnotation, so that the syncer drains the member's host. The value is the command or user that wants

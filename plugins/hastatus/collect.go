@@ -1,6 +1,7 @@
 package hastatus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,6 +46,8 @@ type state struct {
 	nodesErr   error
 	syncer     []kube.SyncerStatus
 	syncerErr  error
+	renewed    time.Time // the syncer's Lease
+	renewedErr error
 	upgrade    error              // a *kube.UpgradeError during an upgrade
 	versions   []kube.ControlNode // only known during an upgrade
 }
@@ -176,6 +179,7 @@ func (s *state) askAPI(ctx context.Context, api *kube.Cluster) {
 	asking.Go(func() (err error) { s.objects, s.objectsErr = api.EtcdMembers(ctx); return nil })
 	asking.Go(func() (err error) { s.nodes, s.nodesErr = api.Nodes(ctx); return nil })
 	asking.Go(func() (err error) { s.syncer, s.syncerErr = api.SyncerStatuses(ctx); return nil })
+	asking.Go(func() (err error) { s.renewed, s.renewedErr = api.SyncerRenewal(ctx); return nil })
 	asking.Go(func() (err error) {
 		if s.upgrade = api.CheckUpgrade(ctx); s.upgrade != nil {
 			s.versions, _ = api.ControlNodes(ctx) // without them, the progress is unknown
@@ -253,7 +257,7 @@ func (s *state) rows(now time.Time) []health.Row {
 		health.Etcd(members),
 		health.Nodes(s.nodes, nodes).Unless(s.apiErr, s.nodesErr),
 		health.Machines(s.machines, s.hosts.Problems()...),
-		health.Syncer(s.syncer, failed, now).Unless(s.apiErr, s.syncerErr),
+		health.Syncer(s.syncer, s.renewed, failed, health.ClusterTime(s.machines, now)).Unless(s.apiErr, cmp.Or(s.syncerErr, s.renewedErr)),
 	}
 	if s.balancer != nil {
 		rows[0] = *s.balancer

@@ -17,7 +17,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/syncer"
 )
 
 // clockJumps changes the leader's clock while another replica has the correct time. If the clock is wrong by a day or more, the
@@ -83,7 +82,7 @@ func (r *syncerRig) clockJumps() {
 // leader returns the syncer that holds the leader's Lease.
 func (r *syncerRig) leader() string {
 	r.t.Helper()
-	lease, err := r.api().Client.CoordinationV1().Leases(kube.SyncerNamespace).Get(r.t.Context(), syncer.LeaderLease, metav1.GetOptions{})
+	lease, err := r.api().Client.CoordinationV1().Leases(kube.SyncerNamespace).Get(r.t.Context(), kube.SyncerLease, metav1.GetOptions{})
 	r.must(err)
 	return *lease.Spec.HolderIdentity
 }

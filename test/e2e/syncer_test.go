@@ -29,6 +29,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/kubectl-ha/kubectl-ha/manifests"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper/wire"
@@ -441,7 +442,7 @@ func (s *site) checkPods() {
 // checkPodOfLeader deletes the leader's pod, and checks that another pod takes over.
 func (s *site) checkPodOfLeader() {
 	leader := func(ctx context.Context) (string, error) {
-		lease, err := s.api().Client.CoordinationV1().Leases(manifests.Namespace).Get(ctx, syncer.LeaderLease, metav1.GetOptions{})
+		lease, err := s.api().Client.CoordinationV1().Leases(manifests.Namespace).Get(ctx, kube.SyncerLease, metav1.GetOptions{})
 		if err != nil || lease.Spec.HolderIdentity == nil {
 			return "", err
 		}

@@ -146,6 +146,7 @@ func TestSyncerProblemsAreShown(t *testing.T) {
 	}
 	w, op := running(t, apiWith(`{"loadBalancer":"10.10.4.10:22","result":"success"}`,
 		`{"loadBalancer":"10.10.4.11:22","result":"postponed","message":"by us"}`,
+		`{"loadBalancer":"10.10.4.13:22","result":"busy","message":"by us"}`,
 		`{"loadBalancer":"10.10.4.12:22","result":"refused","message":"the markers are broken","since":"2026-01-02T03:04:05Z"}`))
 	found := op.findSyncer(t.Context())
 	if got := w.Said(); !found || strings.Count(got, "the syncer reports") != 1 ||
@@ -162,6 +163,7 @@ func TestAwaitSyncer(t *testing.T) {
 		"syncer resumes":        {`{"loadBalancer":"a","result":"success"}`, ""},
 		"syncer has a problem":  {`{"loadBalancer":"a","result":"refused","message":"why"}`, "refused: why"},
 		"syncer doesn't resume": {`{"loadBalancer":"a","result":"postponed"}`, "hasn't resumed yet"},
+		"HAProxy stays locked":  {`{"loadBalancer":"a","result":"busy"}`, "hasn't resumed yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, op := running(t, apiWith(c.status))

@@ -41,9 +41,10 @@ func (op *Operation) findSyncer(ctx context.Context) bool {
 	return len(statuses) > 0
 }
 
+// warnOfSyncerProblems ignores locks. The command reports those itself, and they can be its own.
 func (op *Operation) warnOfSyncerProblems(statuses []kube.SyncerStatus) {
 	for _, s := range statuses {
-		if s.Result != kube.SyncerSuccess && s.Result != kube.SyncerPostponed {
+		if s.Result != kube.SyncerSuccess && !s.Blocked() {
 			op.Settings.Report.Warn(fmt.Sprintf("the syncer reports a problem with the load balancer %s since %s: %s: %s",
 				s.LoadBalancer, s.Since.Local().Format(time.DateTime), s.Result, s.Message))
 		}
@@ -91,7 +92,7 @@ func (op *Operation) awaitSyncer(ctx context.Context) {
 			return err
 		}
 		for _, s := range statuses {
-			if s.Result == kube.SyncerPostponed {
+			if s.Blocked() {
 				return fmt.Errorf("it still waits for this command to release the load balancer %s", s.LoadBalancer)
 			}
 		}

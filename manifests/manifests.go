@@ -23,7 +23,7 @@ import (
 // Names of objects in the base.
 const (
 	Namespace  = kube.SyncerNamespace
-	Deployment = "ha-syncer"
+	Deployment = kube.SyncerName
 	// Secret contains the syncer's private key (SecretKey) and the load balancers' host keys (SecretKnownHosts). The base doesn't
 	// include it.
 	Secret           = "ha-syncer-ssh"

@@ -20,12 +20,9 @@ func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
 	if err := deleteError("Node", name, c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{})); err != nil {
 		return err
 	}
-	return deleteError("the syncer's pods on", name, c.Client.CoreV1().Pods(SyncerNamespace).DeleteCollection(ctx,
-		*metav1.NewDeleteOptions(0), metav1.ListOptions{LabelSelector: syncerLabel, FieldSelector: "spec.nodeName=" + name}))
+	pods := metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + SyncerName, FieldSelector: "spec.nodeName=" + name}
+	return deleteError("the syncer's pods on", name, c.Client.CoreV1().Pods(SyncerNamespace).DeleteCollection(ctx, *metav1.NewDeleteOptions(0), pods))
 }
-
-// syncerLabel selects the syncer's pods.
-const syncerLabel = "app.kubernetes.io/name=ha-syncer"
 
 // DeleteControlNode deletes a ControlNode, k0s's object for a controller.
 func (c *Cluster) DeleteControlNode(ctx context.Context, name string) error {

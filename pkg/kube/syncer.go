@@ -19,6 +19,8 @@ const (
 	DrainAnnotation = "kubectl-ha.io/drain"
 	// SyncerNamespace is the syncer's namespace.
 	SyncerNamespace = "kubectl-ha"
+	// SyncerName is the name of the syncer's Deployment, and the label app.kubernetes.io/name of its pods.
+	SyncerName = "ha-syncer"
 	// SyncerStatusName is the syncer's ConfigMap with the status of each load balancer: one entry each, with a SyncerStatus in JSON.
 	SyncerStatusName = "ha-syncer-status"
 	// SyncerLease is the Lease that the active replica holds, in the syncer's namespace. Only this replica changes load balancers.

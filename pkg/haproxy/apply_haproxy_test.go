@@ -617,3 +617,32 @@ func TestHAProxyDrainsServer(t *testing.T) {
 	h.must(h.SetServerState(t.Context(), realHost(1), Ready))
 	h.check(realHosts(1, 2))
 }
+
+// A host that has lost its power never closes its side of a connection.
+func TestHAProxyEndsHalfClosedConnections(t *testing.T) {
+	for name, c := range map[string]struct {
+		path         string
+		clientCloses bool
+	}{
+		"only the client closes": {path: "/hang", clientCloses: true},
+		"only the server closes": {path: "/version"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newReal(t)
+			h.rewrite = strings.NewReplacer("-fin "+finTimeout, "-fin 200ms").Replace
+			h.apply(realHosts(1))
+			conn, err := tls.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", h.spec.Ports.KubeAPI),
+				&tls.Config{RootCAs: h.files.pool, ServerName: "kubernetes"})
+			h.must(err)
+			defer conn.Close()
+			_, err = fmt.Fprintf(conn, "GET %s HTTP/1.0\r\n\r\n", c.path)
+			h.must(err)
+			if c.clientCloses {
+				h.must(conn.NetConn().(*net.TCPConn).CloseWrite())
+			}
+			if left, err := h.WaitDrained(t.Context(), realHost(1), 10*time.Second); err != nil || left != 0 {
+				t.Errorf("%d connections left, %v", left, err)
+			}
+		})
+	}
+}

@@ -50,6 +50,8 @@ func startFakeController(t *testing.T, files *certificates, address string, port
 		case r.URL.Path == "/version":
 			c.queries.Add(1)
 			fmt.Fprint(w, address)
+		case r.URL.Path == "/hang":
+			<-t.Context().Done()
 		case len(r.TLS.PeerCertificates) == 0:
 			w.WriteHeader(http.StatusUnauthorized)
 		case r.URL.Path != "/readyz" || !c.ready.Load():

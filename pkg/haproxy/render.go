@@ -21,6 +21,11 @@ const neutralServer = "no-ssl no-send-proxy no-send-proxy-v2 no-check-send-proxy
 // longTimeout keeps idle watches and tunnels open for a day, as in k0s's HAProxy guide.
 const longTimeout = "86400s"
 
+// finTimeout closes idle connections that one side has closed, but the other never will, for example after a power loss. Otherwise,
+// longTimeout would apply, and each drain of that server would wait for them. In HAProxy 2.6, `shutdown sessions` skips connections that
+// the client has closed. The value is from the example for `timeout tunnel` in HAProxy's manual.
+const finTimeout = "30s"
+
 // Render returns the managed block with its markers and LF line endings. The same input always results in the same block. It's
 // valid for HAProxy 2.2 to 3.x.
 //
@@ -86,6 +91,7 @@ func (w *blockWriter) frontend(spec Spec, name string, port int) {
 		w.set("option tcplog")
 	}
 	w.set("timeout client %s", longTimeout)
+	w.set("timeout client-fin %s", finTimeout)
 }
 
 func (w *blockWriter) backend(spec Spec, backend Backend) {
@@ -98,6 +104,7 @@ func (w *blockWriter) backend(spec Spec, backend Backend) {
 	w.set("timeout check 1s")
 	w.set("timeout queue 5s")
 	w.set("timeout server %s", longTimeout)
+	w.set("timeout server-fin %s", finTimeout)
 	w.set("timeout tunnel %s", longTimeout)
 	// A state file would override the addresses and states in the block.
 	w.set("load-server-state-from-file none")

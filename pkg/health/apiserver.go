@@ -1,7 +1,6 @@
 package health
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -71,7 +70,7 @@ func APIServers(servers []APIServer, address string, reach error, upgrading bool
 	if len(versions) > 1 && !upgrading {
 		row.problem("%s", differentVersions("controllers", versions, file))
 	}
-	row.Summary = fmt.Sprintf("%d/%d ready", ready, len(servers))
+	row.count(ready, len(servers), "ready")
 	if len(versions) > 0 {
 		row.Summary += "; " + strings.Join(versions, ", ")
 	}

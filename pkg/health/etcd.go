@@ -27,7 +27,7 @@ func Etcd(m Members) Row {
 	s := m.State
 	row := Row{ID: "etcd", Title: "etcd", Problems: m.Problems()}
 	if len(s.Members) == 0 {
-		row.Summary = "unknown"
+		row.Summary = unknown
 		row.unchecked("etcd: no member responded")
 		return row
 	}

@@ -29,13 +29,24 @@ func (r *Row) unchecked(format string, args ...any) {
 	r.Unchecked = append(r.Unchecked, fmt.Sprintf(format, args...))
 }
 
+// count sets the summary to a text such as "2/3 ready". If nothing could be checked, "0/3 ready" would look like an outage.
+func (r *Row) count(good, all int, state string) {
+	r.Summary = fmt.Sprintf("%d/%d %s", good, all, state)
+	if all > 0 && len(r.Unchecked) == all {
+		r.Summary = unknown
+	}
+}
+
+// unknown is the summary of a part that couldn't be checked.
+const unknown = "unknown"
+
 // Unless returns the row, or if there's an error, a row that says why this part couldn't be checked.
 func (r Row) Unless(errs ...error) Row {
 	err := errors.Join(errs...)
 	if err == nil {
 		return r
 	}
-	return Row{ID: r.ID, Title: r.Title, Summary: "unknown", Unchecked: []string{fmt.Sprintf("%s: %v", r.Title, err)}}
+	return Row{ID: r.ID, Title: r.Title, Summary: unknown, Unchecked: []string{fmt.Sprintf("%s: %v", r.Title, err)}}
 }
 
 // Err returns the problems and everything that couldn't be checked as an error, or nil if there's nothing.

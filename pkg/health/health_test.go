@@ -171,6 +171,8 @@ func TestRows(t *testing.T) {
 		{"Nodes can't be listed", Nodes(nil, members).Unless(nil, errors.New(`nodes is forbidden: User "anna" cannot list resource "nodes"`))},
 
 		{"healthy hosts", Machines([]MachineState{{Name: "cp1", DiskFree: 12 * gigabyte}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
+		{"no host is reachable", Machines(nil)},
+		{"no load balancer is reachable", LoadBalancers([]LoadBalancer{{Err: errors.New("lb1: unknown host key")}}, nil, now, "")},
 		{"a full disk", Machines([]MachineState{{Name: "cp1", DiskFree: gigabyte / 2}, {Name: "cp2", DiskFree: 40 * gigabyte}})},
 		{"a wrong clock", Machines([]MachineState{{Name: "cp1"}, {Name: "cp2"}, {Name: "cp3", ClockOffset: time.Minute}})},
 

@@ -50,7 +50,7 @@ func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer
 			healthy++
 		}
 	}
-	row.Summary = fmt.Sprintf("%d/%d healthy", healthy, len(balancers))
+	row.count(healthy, len(balancers), "healthy")
 	return row
 }
 

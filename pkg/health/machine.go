@@ -37,9 +37,13 @@ func Machines(machines []MachineState, others ...string) Row {
 				"don't need.", m.Name, gigabytes(m.DiskFree))
 		}
 	}
-	row.Summary = "clocks in sync"
-	if len(row.Problems) > 0 {
+	switch {
+	case len(row.Problems) > 0:
 		row.Summary = fmt.Sprintf("%d checked", len(machines))
+	case len(machines) == 0:
+		row.Summary = unknown
+	default:
+		row.Summary = "clocks in sync"
 	}
 	if least.DiskFree > 0 {
 		row.Summary += fmt.Sprintf("; at least %s of free disk space", gigabytes(least.DiskFree))

@@ -17,7 +17,7 @@ func Settings(changes string, versions []string, errs []error, file string) Row 
 		row.unchecked("settings: %v", err)
 	}
 	if len(versions) == 0 {
-		row.Summary = "unknown"
+		row.Summary = unknown
 	}
 	switch versions = slices.Compact(slices.Sorted(slices.Values(versions))); {
 	case changes != "":

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -140,7 +141,8 @@ const quietTime = 3 * time.Second
 // quietTimeout limits how long AwaitQuiet waits.
 const quietTimeout = 15 * time.Second
 
-// AwaitQuiet waits until clients have finished connecting to a drained controller.
+// AwaitQuiet waits until clients have finished connecting to a drained controller. If a failed load balancer has returned in the meantime,
+// it still sends clients there, and the error is a cli.RefusedError.
 func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 	return lb.onHosts(step.Step{
 		ID:       "await-quiet",
@@ -151,7 +153,7 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 				quiet, err := lb.quiet(ctx, h, t)
 				return !quiet, err
 			})
-			if err != nil || busy {
+			if err != nil || busy || len(lb.failedHosts()) > 0 {
 				return "", err
 			}
 			return fmt.Sprintf("no new connection for %s", quietTime), nil
@@ -160,18 +162,29 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 			return []string{fmt.Sprintf("wait until %s has received no new connection for %s", t.Name, quietTime)}, nil
 		},
 		Run: func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeoutCause(ctx, quietTimeout, fmt.Errorf("timed out after %s", quietTimeout))
-			defer cancel()
-			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-				return kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
-					quiet, err := lb.quiet(ctx, h, t)
-					if err == nil && !quiet {
-						err = t.stillConnecting()
-					}
-					return err
-				})
-			})
+			if err := lb.awaitQuiet(ctx, t); err != nil {
+				return err
+			}
+			if name := lb.Returned(ctx); name != "" {
+				return cli.Refuse("the load balancer %s serves clients again, but this run can't drain %s there: %w: run the same command again",
+					name, t.Name, host.ErrDisconnected)
+			}
+			return nil
 		},
+	})
+}
+
+func (lb *LoadBalancer) awaitQuiet(ctx context.Context, t Target) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, quietTimeout, fmt.Errorf("timed out after %s", quietTimeout))
+	defer cancel()
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		return kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
+			quiet, err := lb.quiet(ctx, h, t)
+			if err == nil && !quiet {
+				err = t.stillConnecting()
+			}
+			return err
+		})
 	})
 }
 

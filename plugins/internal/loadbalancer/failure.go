@@ -36,8 +36,7 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 		if other.ping(ctx) != nil {
 			continue // it may have failed, too
 		}
-		address := net.JoinHostPort(h.Entry.Address(), strconv.Itoa(lb.Config.Ports.KubeAPI))
-		if machine.CompletesHandshake(ctx, other.Conn, address) {
+		if lb.serves(ctx, h, other) {
 			return false
 		}
 		if !h.failed.Swap(true) {
@@ -47,6 +46,28 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 		return true
 	}
 	return false
+}
+
+// serves reports whether another host can connect to the API through a host's HAProxy.
+func (lb *LoadBalancer) serves(ctx context.Context, h, from *HAProxyMachine) bool {
+	return machine.CompletesHandshake(ctx, from.Conn, net.JoinHostPort(h.Entry.Address(), strconv.Itoa(lb.Config.Ports.KubeAPI)))
+}
+
+// Returned returns the name of a failed host that serves clients again, or an empty string. If it was only frozen or disconnected, it can
+// have taken the virtual address back.
+func (lb *LoadBalancer) Returned(ctx context.Context) string {
+	working := lb.Working()
+	for _, h := range lb.failedHosts() {
+		if slices.ContainsFunc(working, func(other *HAProxyMachine) bool { return lb.serves(ctx, h, other) }) {
+			return h.Entry.Conn.String()
+		}
+	}
+	return ""
+}
+
+// failedHosts returns the hosts without which the run continues.
+func (lb *LoadBalancer) failedHosts() []*HAProxyMachine {
+	return slices.DeleteFunc(slices.Concat(lb.Hosts, lb.Unreachable), func(h *HAProxyMachine) bool { return !h.failed.Load() })
 }
 
 // Working returns the hosts that haven't failed.

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -61,6 +62,26 @@ func TestFailedLoadBalancer(t *testing.T) {
 				t.Errorf("at the start: got %v", problems)
 			}
 		})
+	}
+}
+
+// A load balancer that returns during a run doesn't know that the controller was drained.
+func TestFailedLoadBalancerReturns(t *testing.T) {
+	w := twoBalancers(t, "10.10.4.100")
+	delete(w.Hosts, "10.10.4.10")
+	lb := New(w.Settings, w.File.LoadBalancer)
+	lb.Inspect(t.Context(), w.Connect)
+	lb.TolerateFailed(t.Context())
+	wait := AwaitQuiet("", lb, Target{Name: "cp1"})
+	if err := wait.Run(t.Context()); err != nil {
+		t.Errorf("while it's down: got %v", err)
+	}
+	w.Hosts["10.10.4.11"].Dial = dialServer(t)
+	if reason, err := wait.Skip(t.Context()); reason != "" || err != nil {
+		t.Errorf("skipped: %q, %v", reason, err)
+	}
+	if err := wait.Run(t.Context()); cli.ExitCode(err) != cli.ExitRetry || !strings.Contains(err.Error(), "10.10.4.10") {
+		t.Errorf("after its return: got %v", err)
 	}
 }
 

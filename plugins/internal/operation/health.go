@@ -66,6 +66,11 @@ func (op *Operation) Health() []Check {
 
 func (op *Operation) checkAddress(ctx context.Context) (string, error) {
 	row, _ := op.LoadBalancer.AddressHealth(ctx)
+	if row.Err() != nil && len(op.LoadBalancer.Holders(ctx)) == 0 {
+		if name := op.LoadBalancer.Returned(ctx); name != "" { // CheckAPI finds out whether the address works
+			return "may be on " + name + ", which is back", nil
+		}
+	}
 	return row.Summary, row.Err()
 }
 

@@ -49,6 +49,23 @@ rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerSer
 	return nil
 }
 
+// KillContainers kills the containers that k0s's containerd has started. `k0s reset` leaves them running if it can't start containerd,
+// for example on a full disk (k0s v1.36, pkg/cleanup/containers.go).
+func (n *Instance) KillContainers(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, killContainers("/run/k0s/containerd.sock"), nil); err != nil {
+		return fmt.Errorf("stopping the remaining containers: %w", err)
+	}
+	return nil
+}
+
+// killContainers returns a command that kills the shims of the containerd with this socket, and their children. It skips shims in other
+// PID namespaces, which belong to a k0s that runs in a container.
+func killContainers(socket string) string {
+	return `for shim in $(pgrep -f '^[^ ]*containerd-shim.* -address ` + socket + `'); do
+	[ "$(readlink /proc/$shim/ns/pid)" != "$(readlink /proc/self/ns/pid)" ] || kill -KILL $(pgrep -P $shim) $shim
+done; true`
+}
+
 // HasData reports whether k0s's data directory contains anything.
 func (n *Instance) HasData(ctx context.Context) (bool, error) {
 	out, err := n.Conn.Output(ctx, "ls -A "+shell.Word(n.dataDir())+" 2>/dev/null | head -n 1", nil)

@@ -75,6 +75,9 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 		}
 		m.Facts.Services[m.ServiceName()] = "absent"
 	}
+	if err := m.K0s.KillContainers(ctx); err != nil {
+		return err
+	}
 	line.Update("removing leftover files")
 	if err := m.K0s.Wipe(ctx, leftovers...); err != nil {
 		return err

@@ -43,7 +43,7 @@ type ServerState struct {
 	Status string
 	// Check is the result of the last finished check, such as L7OK or L4TOUT. It's empty before the first one.
 	Check string
-	// CheckText adds details, as in "L7STS 500: Internal Server Error".
+	// CheckText adds details, as in "L7STS 500: Internal Server Error". HAProxy omits the text after the colon while the next check runs.
 	CheckText string
 	// Sessions counts the connections of the current worker, without those of workers from before a reload.
 	Sessions int

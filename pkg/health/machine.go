@@ -59,13 +59,9 @@ const maxClockOffset = 5 * time.Second
 
 // CheckClocks compares all clocks with the median one, so this machine's own clock doesn't matter.
 func CheckClocks(machines []MachineState) []error {
-	if len(machines) == 0 {
-		return nil
-	}
-	sorted := byClock(machines)
-	middle := sorted[len(sorted)/2]
+	middle := medianClock(machines)
 	var problems []error
-	for _, m := range sorted {
+	for _, m := range machines {
 		apart := (m.ClockOffset - middle.ClockOffset).Abs()
 		if apart-m.ClockOffsetError-middle.ClockOffsetError > maxClockOffset {
 			problems = append(problems, fmt.Errorf("%s: its clock is off by %s compared with %s: synchronize the clocks "+
@@ -77,12 +73,14 @@ func CheckClocks(machines []MachineState) []error {
 
 // ClusterTime converts a time on this machine to the median clock of the hosts. Without hosts, it doesn't change the time.
 func ClusterTime(machines []MachineState, local time.Time) time.Time {
-	if len(machines) == 0 {
-		return local
-	}
-	return local.Add(byClock(machines)[len(machines)/2].ClockOffset)
+	return local.Add(medianClock(machines).ClockOffset)
 }
 
-func byClock(machines []MachineState) []MachineState {
-	return slices.SortedStableFunc(slices.Values(machines), func(a, b MachineState) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
+// medianClock returns the host with the median clock, or the zero value if there are no hosts.
+func medianClock(machines []MachineState) MachineState {
+	if len(machines) == 0 {
+		return MachineState{}
+	}
+	byClock := func(a, b MachineState) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) }
+	return slices.SortedStableFunc(slices.Values(machines), byClock)[len(machines)/2]
 }

@@ -1,7 +1,6 @@
 package hastatus
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -45,9 +44,8 @@ type state struct {
 	nodes      []kube.Node
 	nodesErr   error
 	syncer     []kube.SyncerStatus
-	syncerErr  error
 	renewed    time.Time // the syncer's Lease
-	renewedErr error
+	syncerErr  error
 	upgrade    error              // a *kube.UpgradeError during an upgrade
 	versions   []kube.ControlNode // only known during an upgrade
 }
@@ -178,8 +176,12 @@ func (s *state) askAPI(ctx context.Context, api *kube.Cluster) {
 	var asking errgroup.Group
 	asking.Go(func() (err error) { s.objects, s.objectsErr = api.EtcdMembers(ctx); return nil })
 	asking.Go(func() (err error) { s.nodes, s.nodesErr = api.Nodes(ctx); return nil })
-	asking.Go(func() (err error) { s.syncer, s.syncerErr = api.SyncerStatuses(ctx); return nil })
-	asking.Go(func() (err error) { s.renewed, s.renewedErr = api.SyncerRenewal(ctx); return nil })
+	asking.Go(func() (err error) {
+		if s.syncer, s.syncerErr = api.SyncerStatuses(ctx); len(s.syncer) > 0 {
+			s.renewed, s.syncerErr = api.SyncerRenewal(ctx)
+		}
+		return nil
+	})
 	asking.Go(func() (err error) {
 		if s.upgrade = api.CheckUpgrade(ctx); s.upgrade != nil {
 			s.versions, _ = api.ControlNodes(ctx) // without them, the progress is unknown
@@ -257,7 +259,7 @@ func (s *state) rows(now time.Time) []health.Row {
 		health.Etcd(members),
 		health.Nodes(s.nodes, nodes).Unless(s.apiErr, s.nodesErr),
 		health.Machines(s.machines, s.hosts.Problems()...),
-		health.Syncer(s.syncer, s.renewed, failed, health.ClusterTime(s.machines, now)).Unless(s.apiErr, cmp.Or(s.syncerErr, s.renewedErr)),
+		health.Syncer(s.syncer, s.renewed, failed, health.ClusterTime(s.machines, now)).Unless(s.apiErr, s.syncerErr),
 	}
 	if s.balancer != nil {
 		rows[0] = *s.balancer

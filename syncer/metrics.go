@@ -103,7 +103,7 @@ func (m *metrics) observe(lb string, report *wire.Report) {
 	counts := map[string]map[string]int{}
 	for _, s := range report.Servers {
 		if counts[s.Backend] == nil {
-			counts[s.Backend] = map[string]int{"up": 0, kube.ServerDown: 0, "drain": 0, "maint": 0}
+			counts[s.Backend] = map[string]int{kube.ServerUp: 0, kube.ServerDown: 0, kube.ServerDrain: 0, kube.ServerMaint: 0}
 		}
 		if !s.Unused {
 			counts[s.Backend][stateOf(s)]++
@@ -119,7 +119,7 @@ func (m *metrics) observe(lb string, report *wire.Report) {
 func stateOf(s wire.ServerState) string {
 	switch {
 	case s.Up:
-		return "up"
+		return kube.ServerUp
 	case s.Admin == "ready":
 		return kube.ServerDown
 	}

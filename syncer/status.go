@@ -45,7 +45,7 @@ func statusOf(lb LoadBalancer, controllers []Controller, o outcome) Status {
 	if o.report.Process != nil {
 		status.HAProxy = o.report.Process.Version
 	}
-	order := []string{"up", kube.ServerDown, "drain", "maint"}
+	order := []string{kube.ServerUp, kube.ServerDown, kube.ServerDrain, kube.ServerMaint}
 	for _, s := range o.report.Servers {
 		if s.Unused {
 			continue
@@ -150,13 +150,13 @@ func (t *reporter) announce(lb LoadBalancer, controllers []Controller, before, s
 		was, is := stateIn(before, c), stateIn(status, c)
 		switch {
 		case was == is:
-		case is == "up":
+		case is == kube.ServerUp:
 			t.events.Event(nodeReference(c), corev1.EventTypeNormal, "LoadBalancerServing",
 				"HAProxy on "+lb.Address+" sends traffic to this controller")
-		case was == "up" && is != kube.ServerDown:
+		case was == kube.ServerUp && is != kube.ServerDown:
 			t.events.Event(nodeReference(c), corev1.EventTypeNormal, "LoadBalancerDrained",
 				"HAProxy on "+lb.Address+" sends no new connections to this controller")
-		case was == "up":
+		case was == kube.ServerUp:
 			t.events.Event(nodeReference(c), corev1.EventTypeWarning, "LoadBalancerCheckFailed",
 				"HAProxy on "+lb.Address+" reports that this controller is unhealthy")
 		}

@@ -35,8 +35,13 @@ const (
 	SyncerUnchecked = "unchecked" // a server fails its health check
 )
 
-// ServerDown is the state of a ServerStatus if the server fails its health check.
-const ServerDown = "down"
+// States of a ServerStatus.
+const (
+	ServerUp    = "up"
+	ServerDown  = "down" // it fails its health check
+	ServerDrain = "drain"
+	ServerMaint = "maint"
+)
 
 // SyncerStatus is the syncer's status for one load balancer.
 type SyncerStatus struct {

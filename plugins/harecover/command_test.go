@@ -161,7 +161,8 @@ func TestRestoreOnlyOverwritesItsOwnIncompleteData(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2")
 		w.Hosts["10.10.0.2"].Files[k0s.RecoveryPath] = role
-		if err := checkStillEmpty(t.Context(), operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed); cli.ExitCode(err) != code {
+		seed := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed
+		if err := checkEmpty("", seed, &restoration{}).Run(t.Context()); cli.ExitCode(err) != code {
 			t.Errorf("role %q: got %v", role, err)
 		}
 	}

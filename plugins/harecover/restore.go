@@ -117,10 +117,7 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 	cp, s := op.ControlPlane, op.Settings
 	first := []*machine.Machine{cp.Seed.Machine}
 	return []step.Step{
-		{
-			ID: "check-empty", Title: "Check for existing data", ReadOnly: true, Skip: r.skipIfRestored,
-			Run: func(ctx context.Context) error { return checkStillEmpty(ctx, cp.Seed) },
-		},
+		checkEmpty("Check for existing data", cp.Seed, r),
 		machine.Prepare("Set the hostname and copy files", s, first),
 		machine.RunHooks(`Run "before" hooks`, s, first, "before"),
 		machine.InstallK0s("Install the k0s binary", s, r.release),
@@ -167,15 +164,23 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 	}
 }
 
-// checkStillEmpty returns an error if another run has set up the controller while the user read the question.
-func checkStillEmpty(ctx context.Context, m *controlplane.Controller) error {
-	role, err := m.K0s.RecoveryRole(ctx)
-	if err != nil || role == roleRestoring {
-		return m.At(err)
+// checkEmpty fails if another run has set up the controller while the user read the question.
+func checkEmpty(title string, m *controlplane.Controller, r *restoration) step.Step {
+	return step.Step{
+		ID:       "check-empty",
+		Title:    title,
+		ReadOnly: true,
+		Skip:     r.skipIfRestored,
+		Run: func(ctx context.Context) error {
+			role, err := m.K0s.RecoveryRole(ctx)
+			if err != nil || role == roleRestoring {
+				return m.At(err)
+			}
+			data, err := m.K0s.HasEtcdData(ctx)
+			if data {
+				return cli.Refuse("%w", &kube.OutdatedError{})
+			}
+			return m.At(err)
+		},
 	}
-	data, err := m.K0s.HasEtcdData(ctx)
-	if data {
-		return cli.Refuse("%w", &kube.OutdatedError{})
-	}
-	return m.At(err)
 }

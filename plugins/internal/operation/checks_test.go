@@ -55,7 +55,7 @@ func TestCheckClocks(t *testing.T) {
 		"two are wrong":                         {[]time.Duration{-time.Minute, time.Minute, 0, 0, 0}, 0, []string{"10.10.0.2", "10.10.1.2"}},
 		"measurement isn't accurate enough":     {[]time.Duration{0, 6 * time.Second, 0, 0, 0}, time.Second, nil},
 		"inaccurate measurement, but far apart": {[]time.Duration{0, time.Minute, 0, 0, 0}, time.Second, []string{"10.10.1.2"}},
-		"centuries apart":                       {[]time.Duration{0, 1 << 62, 0, 0, -(1 << 61)}, 0, []string{"10.10.4.10", "10.10.1.2"}},
+		"centuries apart":                       {[]time.Duration{0, 1 << 62, 0, 0, -(1 << 61)}, 0, []string{"10.10.1.2", "10.10.4.10"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)

@@ -51,13 +51,15 @@ func Labels() map[string]string {
 	return map[string]string{"app.kubernetes.io/name": Deployment, "app.kubernetes.io/part-of": Namespace}
 }
 
-// Objects returns the objects of the base, like kustomize. The namespace comes first. The ConfigMap's name has no hash.
+// Objects returns the objects of the base, like kustomize. The namespace comes first. The Deployment comes last, because its pods need the
+// other objects. The ConfigMap's name has no hash.
 func Objects(s Settings) ([]*unstructured.Unstructured, error) {
 	names, err := fs.Glob(files, "base/*.yaml")
 	if err != nil {
 		return nil, err
 	}
 	objects := []*unstructured.Unstructured{s.configMap()}
+	var last []*unstructured.Unstructured
 	for _, name := range names {
 		if path.Base(name) == "kustomization.yaml" {
 			continue
@@ -70,15 +72,17 @@ func Objects(s Settings) ([]*unstructured.Unstructured, error) {
 			switch object.GetKind() {
 			case "Namespace":
 				objects = slices.Insert(objects, 0, object)
-				continue
 			case "Deployment":
 				if err := s.complete(object); err != nil {
 					return nil, fmt.Errorf("completing the manifest %s: %w", name, err)
 				}
+				last = append(last, object)
+			default:
+				objects = append(objects, object)
 			}
-			objects = append(objects, object)
 		}
 	}
+	objects = append(objects, last...)
 	for _, object := range objects {
 		labels := Labels()
 		for name, value := range object.GetLabels() {

@@ -230,8 +230,9 @@ func TestObjectsMatchKustomize(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(objects) != len(want) || objects[0].GetKind() != "Namespace" {
-		t.Errorf("%d objects, the first a %s; kustomize builds %d", len(objects), objects[0].GetKind(), len(want))
+	first, last := objects[0].GetKind(), objects[len(objects)-1].GetKind()
+	if len(objects) != len(want) || first != "Namespace" || last != "Deployment" {
+		t.Errorf("%d objects, the first a %s, the last a %s; kustomize builds %d", len(objects), first, last, len(want))
 	}
 	for _, object := range objects {
 		text, err := json.Marshal(object)

@@ -167,12 +167,26 @@ func TestAwaitSyncer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, op := running(t, apiWith(c.status))
-			op.awaitObjects(t.Context())
 			op.awaitSyncer(t.Context())
 			if got := w.Said(); (c.says == "") != (got == "") || !strings.Contains(got, c.says) {
 				t.Errorf("got %q, want %q", got, c.says)
 			}
 		})
+	}
+}
+
+// After a restore, only the first controller is a member. The others join later.
+func TestAwaitObjectsOnlyWaitsForMembers(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2", "10.10.1.2")
+	client, dynamic := kubetest.New(kubetest.Controller("cp1", "10.10.0.2", "a1")...)
+	members := etcdtest.New(etcdtest.Member(0xa1, "cp1", "10.10.0.2"), etcdtest.Member(0xb2, "cp2", "10.10.1.2"))
+	op := inspected(t, w, members, &kube.Cluster{Client: client, Dynamic: dynamic})
+	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	op.awaitObjects(ctx)
+	if got := w.Said(); strings.Count(got, "has no EtcdMember") != 1 || !strings.Contains(got, "cp2") {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -51,8 +52,8 @@ func (op *Operation) warnOfSyncerProblems(statuses []kube.SyncerStatus) {
 	}
 }
 
-// awaitObjects waits until every controller has an EtcdMember. The syncer finds controllers by these objects, and would remove
-// all others from HAProxy.
+// awaitObjects waits until every controller that has joined etcd has an EtcdMember. The syncer finds controllers by these objects, and would
+// remove all others from HAProxy.
 func (op *Operation) awaitObjects(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, objectsTimeout)
 	defer cancel()
@@ -65,9 +66,14 @@ func (op *Operation) awaitObjects(ctx context.Context) {
 		if err != nil {
 			return err
 		}
+		members, err := op.ControlPlane.EtcdMembers(ctx)
+		if err != nil {
+			return err
+		}
 		var errs []error
 		for _, m := range op.ControlPlane.Controllers {
-			if !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return o.PeerAddress.Unmap() == m.Address }) {
+			_, joined := etcd.ByAddress(members, m.Address)
+			if joined && !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return o.PeerAddress.Unmap() == m.Address }) {
 				errs = append(errs, fmt.Errorf("%s has no EtcdMember yet", m.Name()))
 			}
 		}

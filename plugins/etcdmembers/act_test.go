@@ -104,6 +104,9 @@ func TestActions(t *testing.T) {
 			"can't reach any etcd member"},
 
 		{"promote a learner", withLearner, promote("cp4"), 0, "", "Promoted cp4 (d4)"},
+		{"promote a learner that's still starting", func(c *fakeCluster) { withLearner(c); c.Starting = 0xd4 }, promote("cp4"), 0, "",
+			"Promoted cp4 (d4)"},
+		{"promote a dead learner", func(c *fakeCluster) { withLearner(c); c.Silent[0xd4] = true }, promote("cp4"), 3, "", "cp4 (d4)"},
 		{"promote a voter", unchanged, promote("cp3"), 0, "", "cp3 (c3)"},
 		{"remove a member again", unchanged, remove("8e9e05c52164694d"), 0, "", "8e9e05c52164694d"},
 		{"promote too early", func(c *fakeCluster) { withLearner(c); c.Behind = true }, promote("d4"), 3,

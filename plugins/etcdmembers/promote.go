@@ -29,6 +29,12 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	}
 	defer conn.close()
 	m, err := find(c.State.Members, argument)
+	if err == nil && m.Learner && c.State.Silent[m.ID] != nil {
+		// After a learner has published its name, it can need 7 s to respond (etcd v3.6.14, publishV3 in server/etcdserver/server.go).
+		// That's longer than one poll waits, and k0s may have promoted it in the meantime.
+		c = conn.poll(ctx)
+		m, err = find(c.State.Members, argument)
+	}
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,8 @@ type Cluster struct {
 	Leader uint64
 	// Silent are the members that don't respond, by ID.
 	Silent map[uint64]bool
+	// Starting is the ID of a member that doesn't respond to the first request for its view.
+	Starting uint64
 	// Moved has the IDs of members that run at another address than etcd lists.
 	Moved map[netip.Addr]uint64
 	// Complaints are the errors in every member's status.
@@ -97,6 +99,17 @@ func (c *Cluster) note(format string, args ...any) {
 	c.log = append(c.log, fmt.Sprintf(format, args...))
 }
 
+// finishStart reports whether the member was still starting.
+func (c *Cluster) finishStart(id uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.Starting != id {
+		return false
+	}
+	c.Starting = 0
+	return true
+}
+
 // At returns a client for the member at the address. If there's none, the client gets no response.
 func (c *Cluster) At(address netip.Addr) *Client {
 	m, _ := etcd.ByAddress(c.List(), address)
@@ -129,7 +142,7 @@ func (p *Client) Alarms(context.Context) ([]string, error) {
 // View returns the member's view.
 func (p *Client) View(context.Context) (etcd.View, error) {
 	c := p.cluster
-	if p.id == 0 || c.Silent[p.id] {
+	if p.id == 0 || c.Silent[p.id] || c.finishStart(p.id) {
 		return etcd.View{}, errors.New("connection refused")
 	}
 	members := c.List()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -15,6 +16,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -166,27 +168,38 @@ func TestAwaitSyncer(t *testing.T) {
 		"HAProxy stays locked":  {`{"loadBalancer":"a","result":"busy"}`, "hasn't resumed yet"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, op := running(t, apiWith(c.status))
-			op.awaitSyncer(t.Context())
-			if got := w.Said(); (c.says == "") != (got == "") || !strings.Contains(got, c.says) {
-				t.Errorf("got %q, want %q", got, c.says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				w, op := running(t, apiWith(c.status))
+				op.awaitSyncer(t.Context())
+				if got := w.Said(); (c.says == "") != (got == "") || !strings.Contains(got, c.says) {
+					t.Errorf("got %q, want %q", got, c.says)
+				}
+			})
 		})
 	}
 }
 
-// After a restore, only the first controller is a member. The others join later.
-func TestAwaitObjectsOnlyWaitsForMembers(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2", "10.10.1.2")
-	client, dynamic := kubetest.New(kubetest.Controller("cp1", "10.10.0.2", "a1")...)
-	members := etcdtest.New(etcdtest.Member(0xa1, "cp1", "10.10.0.2"), etcdtest.Member(0xb2, "cp2", "10.10.1.2"))
-	op := inspected(t, w, members, &kube.Cluster{Client: client, Dynamic: dynamic})
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	op.awaitObjects(ctx)
-	if got := w.Said(); strings.Count(got, "has no EtcdMember") != 1 || !strings.Contains(got, "cp2") {
-		t.Errorf("got %q", got)
+// Only cp1 has an EtcdMember. After a restore, it's also the only member, because the others join later.
+func TestAwaitObjects(t *testing.T) {
+	cp1, cp2 := etcdtest.Member(0xa1, "cp1", "10.10.0.2"), etcdtest.Member(0xb2, "cp2", "10.10.1.2")
+	for name, c := range map[string]struct {
+		members []etcd.Member
+		missing string // controller that the warning names; empty for no warning
+	}{
+		"all members have one": {[]etcd.Member{cp1}, ""},
+		"a member has none":    {[]etcd.Member{cp1, cp2}, "cp2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := machinetest.New(t, machinetest.ClusterFile)
+				w.ControlPlane("10.10.0.2", "10.10.1.2")
+				client, dynamic := kubetest.New(kubetest.Controller("cp1", "10.10.0.2", "a1")...)
+				inspected(t, w, etcdtest.New(c.members...), &kube.Cluster{Client: client, Dynamic: dynamic}).awaitObjects(t.Context())
+				if got := w.Said(); (c.missing == "") != (got == "") || !strings.Contains(got, c.missing) {
+					t.Errorf("got %q, want %q", got, c.missing)
+				}
+			})
+		})
 	}
 }
 

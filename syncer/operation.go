@@ -48,7 +48,7 @@ func (o *operation) run(ctx context.Context, leases coordinationv1client.LeaseIn
 			return leases.Watch(ctx, options)
 		},
 	}, withoutWatchList{})
-	cache.NewReflectorWithOptions(lister, &coordinationv1.Lease{}, o, cache.ReflectorOptions{Name: "Lease"}).RunWithContext(ctx)
+	newReflector("Lease", lister, &coordinationv1.Lease{}, o).RunWithContext(ctx)
 }
 
 // held returns the holder of the Lease, or an empty string if there's none or it has expired.

@@ -26,8 +26,7 @@ type source struct {
 
 func newSource(objects dynamic.Interface, changed func()) *source {
 	into := newStore(changed)
-	return &source{into, cache.NewReflectorWithOptions(memberLister(objects), &unstructured.Unstructured{}, into,
-		cache.ReflectorOptions{Name: "EtcdMember"})}
+	return &source{into, newReflector("EtcdMember", memberLister(objects), &unstructured.Unstructured{}, into)}
 }
 
 // run updates the controllers until ctx ends.
@@ -38,11 +37,6 @@ func (s *source) controllers() (controllers []Controller, known bool) {
 	members, known := s.store.list()
 	return desired(members), known
 }
-
-// withoutWatchList says that a watch can't start with a list.
-type withoutWatchList struct{}
-
-func (withoutWatchList) IsWatchListSemanticsUnSupported() bool { return true }
 
 // fresh changes the reflector's request for a list from the API server's cache into one for the current list. An outdated cache
 // could miss controllers that HAProxy already has.

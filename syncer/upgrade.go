@@ -40,8 +40,7 @@ func newUpgrades(changed func()) *upgrades {
 
 // run watches the ControlNodes until ctx ends.
 func (u *upgrades) run(ctx context.Context, objects dynamic.Interface, serverVersion func(context.Context) (string, error)) {
-	cache.NewReflectorWithOptions(controlNodeLister(objects, serverVersion), &unstructured.Unstructured{}, u,
-		cache.ReflectorOptions{Name: "ControlNode"}).RunWithContext(ctx)
+	newReflector("ControlNode", controlNodeLister(objects, serverVersion), &unstructured.Unstructured{}, u).RunWithContext(ctx)
 }
 
 // drain marks the controller that's being upgraded as leaving. It never marks more than one, or the only one.

@@ -198,10 +198,12 @@ func TestApplyWithUnhealthyServer(t *testing.T) {
 	expectError[*NotCheckedError](t, err, "cp4 (127.0.1.4) fails its health check")
 	h.expectState(3, Ready)
 	h.expectState(4, Drain)
-	cur := h.current()
-	got := strings.Join(NotUp(h.spec.BackendNames(), cur.Runtime.Servers, append(realHosts(1, 3, 4), host(5, false))), "\n")
-	if !strings.Contains(got, "cp4 (127.0.1.4) is DOWN in kubeAPI_open (L4CON") ||
-		!strings.Contains(got, "cp1 (127.0.1.1) isn't in konnectivity_backend") || strings.Count(got, "\n") != 7 {
+	var got string
+	h.await(func(r *Runtime) bool { // HAProxy omits the cause while the next check runs.
+		got = strings.Join(NotUp(h.spec.BackendNames(), r.Servers, append(realHosts(1, 3, 4), host(5, false))), "\n")
+		return strings.Contains(got, "cp4 (127.0.1.4) is DOWN in kubeAPI_open (L4CON: Connection refused")
+	})
+	if !strings.Contains(got, "cp1 (127.0.1.1) isn't in konnectivity_backend") || strings.Count(got, "\n") != 7 {
 		t.Errorf("not up:\n%s", got)
 	}
 

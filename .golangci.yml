@@ -6,6 +6,7 @@ linters:
   enable:
     - depguard
     - errorlint
+    - forbidigo
     - gochecknoinits
     - gochecknoglobals
     - gocritic
@@ -32,6 +33,10 @@ linters:
         - (*io.PipeReader).Close
         - (*io.PipeWriter).Close
         - io.Copy
+    forbidigo:
+      forbid:
+        - pattern: ^shell\.Trusted$
+          msg: only for embedded scripts and the user's own commands; say which in a nolint comment
     revive:
       rules:
         - name: exported
@@ -61,6 +66,7 @@ linters:
             - $gostd
             - github.com/kubectl-ha/kubectl-ha/pkg/haproxy
             - github.com/kubectl-ha/kubectl-ha/pkg/lbhelper
+            - github.com/kubectl-ha/kubectl-ha/pkg/shell
             - github.com/kubectl-ha/kubectl-ha/pkg/version
         syncer:
           files: ["**/syncer/**", "**/cmd/ha-syncer/**"]
@@ -140,7 +146,7 @@ linters:
   exclusions:
     rules:
       - path: _test\.go
-        linters: [errcheck, errorlint, gochecknoglobals, gocritic, ineffassign, unparam]
+        linters: [errcheck, errorlint, forbidigo, gochecknoglobals, gocritic, ineffassign, unparam]
       # k0s still uses the deprecated Endpoints for the Service kubernetes.
       - path: (pkg/kube/endpoints|plugins/hainit/convert_test)
         text: SA1019

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"errors"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Locks on an HAProxy host. Only root can access their folder, because anyone who can open a lock file can hold its lock.
@@ -69,8 +71,8 @@ type Balancer struct {
 	// empty until it's needed.
 	config string
 	others Others
-	// arguments are HAProxy's other arguments, quoted for a shell.
-	arguments string
+	// arguments are HAProxy's other arguments.
+	arguments shell.Command
 	// valid is the hash of the last content that passed Validate.
 	valid [sha256.Size]byte
 }

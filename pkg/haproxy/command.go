@@ -27,17 +27,17 @@ func (b *Balancer) locate(ctx context.Context) error {
 	if b.config != "" {
 		return nil
 	}
-	name := shell.Quote(b.spec.ConfigPath)
 	// The syncer waits for this before each change, so the script starts few processes.
-	out, err := b.machine.Output(ctx, "readlink -f -- "+name+" || echo "+name+` &
-unit=$(systemctl show -p ExecStart -p Environment -p EnvironmentFiles -- `+shell.Quote(b.options.Unit)+` 2>/dev/null) || unit=
+	script := shell.Script(`readlink -f -- "$1" || echo "$1" &
+unit=$(systemctl show -p ExecStart -p Environment -p EnvironmentFiles -- "$2" 2>/dev/null) || unit=
 wait
 printf '%s\n' "$unit"
 printf '%s\n' "$unit" | while IFS='=' read -r key value; do
 case $key in EnvironmentFile*)
 while IFS= read -r line || [ -n "$line" ]; do printf '%s\n' "$line"; done <"${value% (ignore_errors=*}" || true
 esac
-done 2>/dev/null`, nil)
+done 2>/dev/null`, b.spec.ConfigPath, b.options.Unit)
+	out, err := b.machine.Output(ctx, script, nil)
 	if err != nil {
 		return fmt.Errorf("resolving %s: %w", b.spec.ConfigPath, err)
 	}
@@ -52,12 +52,12 @@ done 2>/dev/null`, nil)
 	return err
 }
 
-// readOthers reads the other files that HAProxy reads, and returns its other arguments, quoted for a shell.
-func (b *Balancer) readOthers(ctx context.Context, c command) (others Others, arguments string, err error) {
+// readOthers reads the other files that HAProxy reads, and returns its other arguments.
+func (b *Balancer) readOthers(ctx context.Context, c command) (others Others, arguments shell.Command, err error) {
 	if len(c.paths) == 0 || slices.ContainsFunc(c.paths, func(p string) bool { return !path.IsAbs(p) }) {
-		return others, "$EXTRAOPTS $OPTIONS", nil // without systemd, we only know the file in the spec
+		return others, shell.Script("$EXTRAOPTS $OPTIONS"), nil // without systemd, we only know the file in the spec
 	}
-	arguments = shell.Join(c.options)
+	arguments = shell.Format("%s", c.options)
 	if slices.Equal(c.paths, []string{b.spec.ConfigPath}) {
 		return others, arguments, nil
 	}
@@ -133,9 +133,8 @@ func parseCommand(arguments []string) command {
 
 // readScript returns a script that prints the files that HAProxy reads, each after a line with its size and path. For the file with
 // the managed block, it only prints "config".
-func readScript(config string, paths []string) string {
-	return `config=` + shell.Quote(config) + `
-for path in ` + shell.Join(paths) + `; do
+func readScript(config string, paths []string) shell.Command {
+	return shell.Script(`for path; do
 	if [ -d "$path" ]; then
 		for file in "$path"/*.cfg "$config"; do
 			case $file in "$path"/*/*) ;; "$path"/*.cfg) printf '%s\n' "$file" ;; esac
@@ -151,7 +150,7 @@ done | while IFS= read -r file; do
 		cat -- "$file"
 	fi
 done
-echo end`
+echo end`, paths...).With("config", config)
 }
 
 // parseFiles parses the output of readScript. It also returns whether HAProxy reads the file with the managed block.

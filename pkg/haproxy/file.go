@@ -95,7 +95,7 @@ func (b *Balancer) Backup(ctx context.Context) (string, error) {
 		return "", err
 	}
 	backup := BackupPath(b.config, time.Now())
-	if _, err := b.machine.Output(ctx, "cp -p -- "+shell.Quote(b.config)+" "+shell.Quote(backup), nil); err != nil {
+	if _, err := b.machine.Output(ctx, shell.Exec("cp", "-p", "--", b.config, backup), nil); err != nil {
 		return "", fmt.Errorf("backing up %s: %w", b.config, err)
 	}
 	return backup, nil
@@ -117,15 +117,15 @@ func (b *Balancer) Validate(ctx context.Context, content []byte) error {
 		files = append(files, "-f", file.Path)
 	}
 	// The configuration can use the variables in the unit's environment files. Without systemd, they may also contain arguments.
-	script := `PATH=$PATH:/usr/sbin:/sbin:/usr/local/sbin
+	script := shell.Format(`PATH=$PATH:/usr/sbin:/sbin:/usr/local/sbin
 set -a
 for f in /etc/default/haproxy /etc/sysconfig/haproxy; do
 if [ -r "$f" ] && (. "$f") >/dev/null 2>&1; then . "$f"; fi; done
 set +a
-out=$(` + shell.Quote(b.options.Executable) + ` -c -W ` + shell.Join(files) + " " + b.arguments + ` 2>&1 </dev/null)
+out=$(%s -c -W %s %s 2>&1 </dev/null)
 code=$?
-rm -f -- ` + shell.Quote(candidate) + `
-printf '%s\n%s\n' "$code" "$out"`
+rm -f -- %s
+printf '%%s\n%%s\n' "$code" "$out"`, b.options.Executable, files, b.arguments, candidate)
 	out, err := b.machine.Output(ctx, script, nil)
 	if err != nil {
 		return fmt.Errorf("validating the new %s: %w", config, err)
@@ -312,14 +312,14 @@ func (r *run) restore(ctx context.Context) error {
 }
 
 func (b *Balancer) remove(ctx context.Context, path string) error {
-	_, err := b.machine.Output(ctx, "rm -f -- "+shell.Quote(path), nil)
+	_, err := b.machine.Output(ctx, shell.Exec("rm", "-f", "--", path), nil)
 	return err
 }
 
 // recentAlerts returns HAProxy's latest alerts from systemd's journal, if there is one.
 func (b *Balancer) recentAlerts(ctx context.Context) string {
-	out, err := b.machine.Output(ctx, "journalctl -u "+shell.Quote(b.options.Unit)+
-		" -n 20 -o cat --no-pager 2>/dev/null | grep -F '[ALERT]' | tail -n 3", nil)
+	out, err := b.machine.Output(ctx, shell.Format(
+		"journalctl -u %s -n 20 -o cat --no-pager 2>/dev/null | grep -F '[ALERT]' | tail -n 3", b.options.Unit), nil)
 	if err != nil {
 		return ""
 	}

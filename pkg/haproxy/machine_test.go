@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // localMachine is the host that the test runs on.
@@ -30,11 +32,11 @@ func (m *localMachine) allow(operation, argument string) error {
 	return m.before(operation, argument)
 }
 
-func (m *localMachine) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
-	if err := m.allow("output", command); err != nil {
+func (m *localMachine) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
+	if err := m.allow("output", command.String()); err != nil {
 		return "", err
 	}
-	cmd := exec.CommandContext(ctx, "sh", "-c", command)
+	cmd := exec.CommandContext(ctx, "sh", "-c", command.String())
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stderr = stdin, &stderr
 	if m.path != "" {

@@ -136,10 +136,10 @@ const (
 
 func (s *runtimeSocket) sendByCommand(ctx context.Context, request string) (string, error) {
 	// Without the dot, the last newline would be trimmed, and it's part of the last prompt.
-	script := `PATH=$PATH:/usr/sbin:/sbin:/usr/local/bin; s=` + shell.Quote(s.path) + `
-if ! [ -S "$s" ]; then echo '` + scriptNoSocket + `'
-elif ! command -v socat >/dev/null; then echo '` + scriptNoSocat + `'
-else socat -t 10 - "UNIX-CONNECT:$s" || echo '` + scriptNoSocket + `'; echo .; fi`
+	script := shell.Script(`PATH=$PATH:/usr/sbin:/sbin:/usr/local/bin
+if ! [ -S "$s" ]; then echo '`+scriptNoSocket+`'
+elif ! command -v socat >/dev/null; then echo '`+scriptNoSocat+`'
+else socat -t 10 - "UNIX-CONNECT:$s" || echo '`+scriptNoSocket+`'; echo .; fi`).With("s", s.path)
 	out, err := s.machine.Output(ctx, script, strings.NewReader(request))
 	switch {
 	case err != nil:

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/crypto/ssh"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // These tests use a fake clock, so that a busy machine can't make them fail. Real sockets and processes don't work with it. So
@@ -140,7 +142,7 @@ func TestFrozenConnectionEndsBeforeItsLocksExpire(t *testing.T) {
 		defer h.Close()
 		done := make(chan error, 1)
 		go func() {
-			_, err := h.Output(t.Context(), "sleep 1000", nil)
+			_, err := h.Output(t.Context(), shell.Script("sleep 1000"), nil)
 			done <- err
 		}()
 		synctest.Wait() // until the command is running
@@ -156,7 +158,7 @@ func TestFrozenConnectionEndsBeforeItsLocksExpire(t *testing.T) {
 		if took := time.Since(frozen); took >= lockPatience {
 			t.Errorf("detected after %v", took)
 		}
-		if _, err := h.Output(t.Context(), "true", nil); !errors.Is(err, ErrDisconnected) {
+		if _, err := h.Output(t.Context(), shell.Script("true"), nil); !errors.Is(err, ErrDisconnected) {
 			t.Errorf("next command: error is %v, want ErrDisconnected", err)
 		}
 		if _, err := h.DialContext(t.Context(), "tcp", "127.0.0.1:1"); !errors.Is(err, ErrDisconnected) {
@@ -184,7 +186,7 @@ func TestCancelReturnsImmediately(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				start := time.Now()
-				if _, err := h.Output(ctx, "sleep 1000", nil); !errors.Is(err, context.DeadlineExceeded) {
+				if _, err := h.Output(ctx, shell.Script("sleep 1000"), nil); !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("error is %v, want DeadlineExceeded", err)
 				}
 				if took := time.Since(start); took != time.Second {

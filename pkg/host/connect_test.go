@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh/agent"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestRefusedLoginErrorNamesTheKey(t *testing.T) {
@@ -269,7 +270,7 @@ func TestBastion(t *testing.T) {
 		if got, want := fmt.Sprint(asked), fmt.Sprint([]string{jump.knownAs(), w.server.knownAs()}); got != want {
 			t.Errorf("asked about %s, want %s", got, want)
 		}
-		if out, err := h.Output(context.Background(), "echo through", nil); err != nil || out != "through" {
+		if out, err := h.Output(context.Background(), shell.Script("echo through"), nil); err != nil || out != "through" {
 			t.Errorf("output %q, %v", out, err)
 		}
 	})
@@ -317,7 +318,7 @@ func TestProxyCommand(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := h.Output(t.Context(), "echo hello", nil); err != nil || got != "hello" {
+	if got, err := h.Output(t.Context(), shell.Script("echo hello"), nil); err != nil || got != "hello" {
 		t.Errorf("got %q, %v", got, err)
 	}
 	h.Close()
@@ -426,7 +427,7 @@ func TestCommandsRunAsRootThroughSudo(t *testing.T) {
 	w := newWorld(t, serverOptions{uid: 1000})
 	h := w.connect()
 	for command, want := range map[string]string{"id -u": "0", `echo "it's $HOME" | wc -l`: "1"} {
-		out, err := h.Output(context.Background(), command, nil)
+		out, err := h.Output(context.Background(), shell.Trusted(command), nil)
 		if err != nil || strings.TrimSpace(out) != want {
 			t.Errorf("%s: %q, %v; want %q", command, out, err, want)
 		}
@@ -460,24 +461,27 @@ func TestLocalhost(t *testing.T) {
 	h := newHost("localhost", &localWire{}, "me")
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	out, err := h.Output(ctx, "cat; echo end", strings.NewReader("in "))
+	out, err := h.Output(ctx, shell.Script("cat; echo end"), strings.NewReader("in "))
 	if err != nil || out != "in end" {
 		t.Errorf("output %q, %v", out, err)
 	}
 	var failed *CommandError
-	if _, err := h.Output(ctx, "echo no >&2; exit 3", nil); !errors.As(err, &failed) || failed.ExitCode != 3 || failed.Stderr != "no\n" {
+	if _, err := h.Output(ctx, shell.Script("echo no >&2; exit 3"), nil); !errors.As(err, &failed) || failed.ExitCode != 3 || failed.Stderr != "no\n" {
 		t.Errorf("error %#v", err)
 	}
 	// A command can exit before its input ends.
 	neverEnds, writer := io.Pipe()
 	defer writer.Close()
-	if out, err := h.Output(ctx, "echo done", neverEnds); err != nil || out != "done" {
+	if out, err := h.Output(ctx, shell.Script("echo done"), neverEnds); err != nil || out != "done" {
 		t.Errorf("output %q, %v", out, err)
 	}
 	// Canceling a command terminates its child processes, but not this process.
 	pid := filepath.Join(t.TempDir(), "pid")
 	done := make(chan error, 1)
-	go func() { _, err := h.Output(ctx, "sleep 1000 & echo $! >"+pid+"; wait", nil); done <- err }()
+	go func() {
+		_, err := h.Output(ctx, shell.Trusted("sleep 1000 & echo $! >"+pid+"; wait"), nil)
+		done <- err
+	}()
 	eventually(t, "the command to run", func() bool { data, _ := os.ReadFile(pid); return bytes.HasSuffix(data, []byte("\n")) })
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Facts describes a host. Unknown facts are empty.
@@ -53,7 +55,7 @@ func (h *Conn) Facts(ctx context.Context) (*Facts, error) {
 	clock := &firstWrite{w: &stdout}
 	asked := time.Now()
 	// Send the script through stdin, so that it doesn't fill up sudo's log.
-	if err := h.Stream(ctx, "sh -s", bytes.NewReader(factsScript), clock); err != nil {
+	if err := h.Stream(ctx, shell.Script("sh -s"), bytes.NewReader(factsScript), clock); err != nil {
 		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, ofScript(err))
 	}
 	facts, hostClock, err := parseFacts(stdout.String())

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -17,7 +16,7 @@ const exitNotExist = 44
 // ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist.
 func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	var content bytes.Buffer
-	command := fmt.Sprintf("[ -e %[1]s ] || exit %[2]d; cat -- %[1]s", shell.Quote(path), exitNotExist)
+	command := shell.Format("[ -e %[1]s ] || exit %[2]s; cat -- %[1]s", path, exitNotExist)
 	err := h.Stream(ctx, command, nil, &content)
 	var failed *CommandError
 	if errors.As(err, &failed) && failed.ExitCode == exitNotExist {
@@ -62,7 +61,8 @@ func (h *Conn) WriteFile(ctx context.Context, path string, data []byte, mode fs.
 	if err != nil {
 		return err
 	}
-	command := variables("path", path, "size", fmt.Sprint(len(data)), "mode", octal(mode), "random", random) + writeScript
+	command := shell.Script(writeScript).With("path", path).With("size", len(data)).With("mode", octal(mode)).
+		With("random", random)
 	if err := h.Stream(ctx, command, bytes.NewReader(data), nil); err != nil {
 		return fmt.Errorf("writing %s on %s: %w", path, h.name, ofScript(err))
 	}
@@ -75,13 +75,4 @@ func octal(mode fs.FileMode) string {
 		return ""
 	}
 	return fmt.Sprintf("%04o", mode.Perm())
-}
-
-// variables returns shell assignments. The arguments alternate between names and values.
-func variables(namesAndValues ...string) string {
-	var b strings.Builder
-	for i := 0; i+1 < len(namesAndValues); i += 2 {
-		fmt.Fprintf(&b, "%s=%s\n", namesAndValues[i], shell.Quote(namesAndValues[i+1]))
-	}
-	return b.String()
 }

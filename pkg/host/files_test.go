@@ -18,6 +18,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestReadFile(t *testing.T) {
@@ -104,7 +106,8 @@ func TestFailedWriteFileLeavesNoTemporaryFile(t *testing.T) {
 
 func TestTerminatedWriteFileLeavesNoTemporaryFile(t *testing.T) {
 	dir := t.TempDir()
-	script := variables("path", filepath.Join(dir, "token"), "size", "100", "mode", "0600", "random", "r") + writeScript
+	script := shell.Script(writeScript).With("path", filepath.Join(dir, "token")).With("size", 100).With("mode", "0600").
+		With("random", "r").String()
 	command := exec.Command("sh", "-c", script)
 	input, err := command.StdinPipe() // stays open, so that the script waits for more
 	if err != nil {
@@ -408,7 +411,7 @@ func TestLockExpiresWithoutBeats(t *testing.T) {
 	}
 	defer silent.Close()
 	defer beats.Close()
-	script := variables("path", path, "wait", "0", "holder", "me", "patience", "1") + lockScript
+	script := shell.Script(lockScript).With("path", path).With("wait", 0).With("holder", "me").With("patience", 1).String()
 	holder := exec.CommandContext(t.Context(), "sh", "-c", script)
 	holder.Stdin = silent
 	if _, err := beats.WriteString("x"); err != nil {

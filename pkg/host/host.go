@@ -10,6 +10,8 @@ import (
 
 	"github.com/k0sproject/rig/v2/initsystem"
 	"github.com/k0sproject/rig/v2/packagemanager"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo. Its methods are safe for
@@ -47,7 +49,7 @@ func (h *Conn) Name() string { return h.name }
 
 // becomeRoot checks whether commands need sudo, and whether sudo works without a password.
 func (h *Conn) becomeRoot(ctx context.Context) error {
-	uid, err := h.Output(ctx, "id -u", nil)
+	uid, err := h.Output(ctx, shell.Script("id -u"), nil)
 	var failed *CommandError
 	if errors.As(err, &failed) {
 		return fmt.Errorf("%w: check that the user is allowed to run commands there", err)
@@ -59,7 +61,7 @@ func (h *Conn) becomeRoot(ctx context.Context) error {
 		return nil
 	}
 	h.elevate = "sudo -n "
-	_, err = h.Output(ctx, "id -u", nil)
+	_, err = h.Output(ctx, shell.Script("id -u"), nil)
 	if errors.As(err, &failed) {
 		user, address, _ := strings.Cut(h.name, "@")
 		if address == "" {

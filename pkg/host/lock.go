@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // LockedError means that another process holds the lock.
@@ -70,8 +72,8 @@ func (h *Conn) Lock(ctx context.Context, path string) (unlock func() error, err 
 		wait = max(0, time.Until(deadline)-2*time.Second)
 	}
 	owner := fmt.Sprintf("%s, since %s", h.holder, time.Now().UTC().Format(time.RFC3339))
-	command := variables("path", path, "wait", fmt.Sprint(int(wait.Seconds())), "holder", owner,
-		"patience", fmt.Sprint(int(lockPatience.Seconds()))) + lockScript
+	command := shell.Script(lockScript).With("path", path).With("wait", int(wait.Seconds())).With("holder", owner).
+		With("patience", int(lockPatience.Seconds()))
 
 	input, release := io.Pipe()
 	output, written := io.Pipe()

@@ -11,12 +11,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// packageCommands are commands that rig's package managers don't have. %s stands for the quoted name of a package.
+// packageCommands are commands that rig's package managers don't have. $package is the name of a package.
 type packageCommands struct {
-	installed string   // succeeds if the package is installed
-	available string   // succeeds if the package can be installed, according to the host's package lists
-	flags     []string // flags for installing packages
-	update    bool     // update the package lists before installing
+	installed shell.Command // succeeds if the package is installed
+	available shell.Command // succeeds if the package can be installed, according to the host's package lists
+	flags     []string      // flags for installing packages
+	update    bool          // update the package lists before installing
 }
 
 var aptFlags = []string{
@@ -29,20 +29,20 @@ var aptFlags = []string{
 
 // commandsOf returns the commands for a package manager, by its name in rig.
 func commandsOf(manager string) (packageCommands, bool) {
-	rpm := "rpm -q --whatprovides %s"
+	rpm := shell.Script(`rpm -q --whatprovides "$package"`)
 	commands, ok := map[string]packageCommands{
 		"apt": {
-			installed: `dpkg-query -W -f '${db:Status-Status}' %s 2>/dev/null | grep -qx installed`,
-			available: `apt-cache policy %s | grep -q '^  Candidate: [^(]'`,
+			installed: shell.Script(`dpkg-query -W -f '${db:Status-Status}' "$package" 2>/dev/null | grep -qx installed`),
+			available: shell.Script(`apt-cache policy "$package" | grep -q '^  Candidate: [^(]'`),
 			flags:     aptFlags,
 			update:    true,
 		},
-		"dnf":    {installed: rpm, available: "dnf -q info %s"},
-		"yum":    {installed: rpm, available: "yum -q info %s"},
-		"zypper": {installed: rpm, available: "zypper -n -q search -x %s", update: true},
-		"apk":    {installed: "apk info -e %s", available: `apk search -e %s | grep -q .`, update: true},
+		"dnf":    {installed: rpm, available: shell.Script(`dnf -q info "$package"`)},
+		"yum":    {installed: rpm, available: shell.Script(`yum -q info "$package"`)},
+		"zypper": {installed: rpm, available: shell.Script(`zypper -n -q search -x "$package"`), update: true},
+		"apk":    {installed: shell.Script(`apk info -e "$package"`), available: shell.Script(`apk search -e "$package" | grep -q .`), update: true},
 		// Don't update the lists: after pacman -Sy, the next install would be a partial upgrade.
-		"pacman": {installed: "pacman -Q %s", available: "pacman -Si %s"},
+		"pacman": {installed: shell.Script(`pacman -Q "$package"`), available: shell.Script(`pacman -Si "$package"`)},
 	}[manager]
 	return commands, ok
 }
@@ -79,7 +79,7 @@ func (h *Conn) InstallPackages(ctx context.Context, names ...string) error {
 	}
 	var missing []string
 	for _, name := range names {
-		installed, err := h.succeeds(ctx, fmt.Sprintf(commands.installed, shell.Quote(name)))
+		installed, err := h.succeeds(ctx, commands.installed.With("package", name))
 		if err != nil {
 			return fmt.Errorf("checking package %s: %w", name, err)
 		}
@@ -114,8 +114,8 @@ func (h *Conn) PackageAvailable(ctx context.Context, name string) (bool, error) 
 	if err != nil {
 		return false, err
 	}
-	quoted := shell.Quote(name)
-	command := fmt.Sprintf("{ "+commands.installed+"; } >/dev/null 2>&1 || { "+commands.available+"; } >/dev/null 2>&1", quoted, quoted)
+	command := shell.Format("{ %s; } >/dev/null 2>&1 || { %s; } >/dev/null 2>&1", commands.installed, commands.available).
+		With("package", name)
 	found, err := h.succeeds(ctx, command)
 	if err != nil || found || !commands.update {
 		return found, err
@@ -127,7 +127,7 @@ func (h *Conn) PackageAvailable(ctx context.Context, name string) (bool, error) 
 }
 
 // succeeds runs a command, and reports whether its exit code is 0.
-func (h *Conn) succeeds(ctx context.Context, command string) (bool, error) {
+func (h *Conn) succeeds(ctx context.Context, command shell.Command) (bool, error) {
 	err := h.Stream(ctx, command, nil, nil)
 	var failed *CommandError
 	if errors.As(err, &failed) {

@@ -67,7 +67,7 @@ func truncate(s string, length int) string {
 //
 // The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because the command
 // is visible in the host's process list and in sudo's log.
-func (h *Conn) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
+func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	var stdout bytes.Buffer
 	if err := h.Stream(ctx, command, stdin, &stdout); err != nil {
 		return "", err
@@ -76,14 +76,15 @@ func (h *Conn) Output(ctx context.Context, command string, stdin io.Reader) (str
 }
 
 // Stream is like Output, but writes the output to stdout while the command runs. If stdout is nil, it discards the output.
-func (h *Conn) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
-	return h.run(ctx, command, stdin, stdout, endOnCancel)
+func (h *Conn) Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
+	return h.run(ctx, command.String(), stdin, stdout, endOnCancel)
 }
 
 // Script runs a shell script as root. The script can contain secrets: it's sent through standard input, so it isn't visible in
 // the host's process list or in sudo's log.
-func (h *Conn) Script(ctx context.Context, script string) error {
-	return ofScript(h.Stream(ctx, `script=$(cat); eval "$script" </dev/null`, strings.NewReader(script), nil))
+func (h *Conn) Script(ctx context.Context, script shell.Command) error {
+	runInput := shell.Script(`script=$(cat); eval "$script" </dev/null`)
+	return ofScript(h.Stream(ctx, runInput, strings.NewReader(script.String()), nil))
 }
 
 // onCancel decides what happens to a command on the host if its context ends.
@@ -241,7 +242,8 @@ func (h *Conn) end(p *process, stderr *stderrTail) {
 	if pid := stderr.processID(); pid != "" && h.wire.lost() == nil {
 		kill := newProcess()
 		go kill.run(func() (protocol.Waiter, error) {
-			return h.wire.StartProcess(ctx, h.asRoot("pid="+pid+"\n"+endScript), nil, io.Discard, io.Discard)
+			script := shell.Script(endScript).With("pid", pid)
+			return h.wire.StartProcess(ctx, h.asRoot(script.String()), nil, io.Discard, io.Discard)
 		})
 		kill.wait(ctx)
 	}

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/k0sproject/rig/v2/protocol"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestOutput(t *testing.T) {
@@ -39,7 +41,7 @@ func TestOutput(t *testing.T) {
 		if c.stdin != "" {
 			stdin = strings.NewReader(c.stdin)
 		}
-		out, err := h.Output(context.Background(), c.command, stdin)
+		out, err := h.Output(context.Background(), shell.Trusted(c.command), stdin)
 		if err != nil || out != c.want {
 			t.Errorf("%q: got %q, %v; want %q", c.command, out, err, c.want)
 		}
@@ -48,7 +50,7 @@ func TestOutput(t *testing.T) {
 
 func TestCommandError(t *testing.T) {
 	h, _ := connected(t)
-	_, err := h.Output(context.Background(), "echo \"cannot open pod bay doors\" >&2; exit 7", nil)
+	_, err := h.Output(context.Background(), shell.Script("echo \"cannot open pod bay doors\" >&2; exit 7"), nil)
 	var failed *CommandError
 	if !errors.As(err, &failed) || failed.ExitCode != 7 || failed.Stderr != "cannot open pod bay doors\n" {
 		t.Fatalf("error is %#v", err)
@@ -58,11 +60,11 @@ func TestCommandError(t *testing.T) {
 		t.Errorf("error %q contains the prologue's line", err)
 	}
 
-	_, err = h.Output(context.Background(), "kill -KILL $$", nil)
+	_, err = h.Output(context.Background(), shell.Script("kill -KILL $$"), nil)
 	if !errors.As(err, &failed) || failed.ExitCode != 137 {
 		t.Errorf("error is %#v, want exit code 137", err)
 	}
-	_, err = h.Output(context.Background(), "no-such-command-here", nil)
+	_, err = h.Output(context.Background(), shell.Script("no-such-command-here"), nil)
 	if !errors.As(err, &failed) || failed.ExitCode != 127 {
 		t.Errorf("error is %#v, want exit code 127", err)
 	}
@@ -70,7 +72,7 @@ func TestCommandError(t *testing.T) {
 
 func TestCommandErrorKeepsEndOfLongOutput(t *testing.T) {
 	h, _ := connected(t)
-	_, err := h.Output(context.Background(), "i=0; while [ $i -lt 20000 ]; do echo line $i; i=$((i+1)); done >&2; exit 1", nil)
+	_, err := h.Output(context.Background(), shell.Script("i=0; while [ $i -lt 20000 ]; do echo line $i; i=$((i+1)); done >&2; exit 1"), nil)
 	var failed *CommandError
 	if !errors.As(err, &failed) || len(failed.Stderr) > maxStderr || !strings.HasSuffix(failed.Stderr, "line 19999\n") {
 		t.Errorf("kept %d bytes", len(failed.Stderr))
@@ -101,7 +103,7 @@ func TestStderrTail(t *testing.T) {
 func TestStreamLargeOutput(t *testing.T) {
 	h, _ := connected(t)
 	var count counter
-	if err := h.Stream(context.Background(), "head -c 67108864 /dev/zero", nil, &count); err != nil || count != 64<<20 {
+	if err := h.Stream(context.Background(), shell.Script("head -c 67108864 /dev/zero"), nil, &count); err != nil || count != 64<<20 {
 		t.Errorf("got %d bytes, %v", count, err)
 	}
 }
@@ -116,13 +118,13 @@ func (c *counter) Write(p []byte) (int, error) {
 func TestStreamErrors(t *testing.T) {
 	h, _ := connected(t)
 	broken := errors.New("broken")
-	_, err := h.Output(context.Background(), "cat", iotest.ErrReader(broken))
+	_, err := h.Output(context.Background(), shell.Script("cat"), iotest.ErrReader(broken))
 	if !errors.Is(err, broken) {
 		t.Errorf("reading the input: got %v", err)
 	}
 	r, w := io.Pipe()
 	r.CloseWithError(broken)
-	err = h.Stream(context.Background(), "echo hello", nil, w)
+	err = h.Stream(context.Background(), shell.Script("echo hello"), nil, w)
 	if !errors.Is(err, broken) {
 		t.Errorf("writing the output: got %v", err)
 	}
@@ -137,7 +139,7 @@ func TestCancelTerminatesCommandAndChildren(t *testing.T) {
 			ctx, cancel := context.WithCancel(context.Background())
 			done := make(chan error, 1)
 			go func() {
-				_, err := h.Output(ctx, fmt.Sprintf("trap '' HUP; sleep 1000 & echo $! >%[1]s; echo $$ >>%[1]s; wait; sleep 1000", pids), nil)
+				_, err := h.Output(ctx, shell.Trusted(fmt.Sprintf("trap '' HUP; sleep 1000 & echo $! >%[1]s; echo $$ >>%[1]s; wait; sleep 1000", pids)), nil)
 				done <- err
 			}()
 			var parent, child int
@@ -151,7 +153,7 @@ func TestCancelTerminatesCommandAndChildren(t *testing.T) {
 				t.Errorf("error is %v, want context.Canceled", err)
 			}
 			eventually(t, "the processes to end", func() bool { return !alive(parent) && !alive(child) })
-			if out, err := h.Output(context.Background(), "echo still here", nil); err != nil || out != "still here" {
+			if out, err := h.Output(context.Background(), shell.Script("echo still here"), nil); err != nil || out != "still here" {
 				t.Errorf("next command: got %q, %v", out, err)
 			}
 		})
@@ -186,7 +188,7 @@ func TestCancelWaitsForProcessID(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		_, err := h.Output(ctx, "trap '' HUP; echo $$ >"+pidFile+"; while :; do sleep 0.1; done", nil)
+		_, err := h.Output(ctx, shell.Trusted("trap '' HUP; echo $$ >"+pidFile+"; while :; do sleep 0.1; done"), nil)
 		done <- err
 	}()
 	var pid int
@@ -279,7 +281,7 @@ func TestCancelReturnsIfWriterHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	_, hanging := io.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- h.Stream(ctx, "echo hello; sleep 1000", nil, hanging) }()
+	go func() { done <- h.Stream(ctx, shell.Script("echo hello; sleep 1000"), nil, hanging) }()
 	eventually(t, "the command to run", func() bool { return server.sessions.Load() == 1 })
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
@@ -293,7 +295,7 @@ func TestCancelKillsCommandThatIgnoresSIGTERM(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() {
-		_, err := h.Output(ctx, "trap '' TERM; echo $$ >"+pidFile+"; while :; do sleep 0.1; done", nil)
+		_, err := h.Output(ctx, shell.Trusted("trap '' TERM; echo $$ >"+pidFile+"; while :; do sleep 0.1; done"), nil)
 		done <- err
 	}()
 	var pid int
@@ -314,7 +316,7 @@ func TestLostConnectionIsNotACommandError(t *testing.T) {
 	h, server := connected(t)
 	done := make(chan error, 1)
 	go func() {
-		_, err := h.Output(context.Background(), "sleep 1000", nil)
+		_, err := h.Output(context.Background(), shell.Script("sleep 1000"), nil)
 		done <- err
 	}()
 	eventually(t, "the command to run", func() bool { return server.sessions.Load() == 1 })
@@ -332,7 +334,7 @@ func TestParallelCommandsRespectMaxSessions(t *testing.T) {
 	var running sync.WaitGroup
 	for i := range 40 {
 		running.Go(func() {
-			if out, err := h.Output(context.Background(), fmt.Sprintf("sleep 0.02; echo %d", i), nil); err != nil || out != fmt.Sprint(i) {
+			if out, err := h.Output(context.Background(), shell.Trusted(fmt.Sprintf("sleep 0.02; echo %d", i)), nil); err != nil || out != fmt.Sprint(i) {
 				t.Errorf("command %d: got %q, %v", i, out, err)
 			}
 		})
@@ -453,13 +455,13 @@ func TestScriptIsNotInProcessList(t *testing.T) {
 	h, _ := connected(t)
 	file := filepath.Join(t.TempDir(), "seen")
 	script := "tr '\\0' ' ' </proc/$$/cmdline >" + file + "\ncat >>" + file + " # hunter2"
-	if err := h.Script(context.Background(), script); err != nil {
+	if err := h.Script(context.Background(), shell.Trusted(script)); err != nil {
 		t.Fatal(err)
 	}
 	if seen, err := os.ReadFile(file); err != nil || len(seen) == 0 || strings.Contains(string(seen), "hunter2") {
 		t.Errorf("got %q, %v", seen, err)
 	}
-	err := h.Script(context.Background(), "echo broken >&2; exit 7 # hunter2")
+	err := h.Script(context.Background(), shell.Script("echo broken >&2; exit 7 # hunter2"))
 	var failed *CommandError
 	if !errors.As(err, &failed) || failed.ExitCode != 7 || failed.Error() != "broken (exit code 7)" {
 		t.Errorf("got %v", err)

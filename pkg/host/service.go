@@ -79,14 +79,14 @@ func (s *Service) Reload(ctx context.Context) error {
 }
 
 // reloadCommand returns the command for a reload, which rig doesn't support.
-func reloadCommand(m initsystem.ServiceManager, name string) (string, error) {
+func reloadCommand(m initsystem.ServiceManager, name string) (shell.Command, error) {
 	switch m.(type) {
 	case initsystem.Systemd, *initsystem.Systemd:
-		return "systemctl reload -- " + shell.Quote(name), nil
+		return shell.Exec("systemctl", "reload", "--", name), nil
 	case initsystem.OpenRC, *initsystem.OpenRC:
-		return "rc-service -- " + shell.Quote(name) + " reload", nil
+		return shell.Exec("rc-service", "--", name, "reload"), nil
 	}
-	return "", fmt.Errorf("reloading only works with systemd and OpenRC, not with %s", managerName(m))
+	return shell.Command{}, fmt.Errorf("reloading only works with systemd and OpenRC, not with %s", managerName(m))
 }
 
 func managerName(m initsystem.ServiceManager) string {
@@ -132,12 +132,12 @@ func (s *Service) Running(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	command := ""
+	var command shell.Command
 	switch m.(type) {
 	case initsystem.Systemd, *initsystem.Systemd:
-		command = "systemctl is-active --quiet -- " + shell.Quote(s.name)
+		command = shell.Exec("systemctl", "is-active", "--quiet", "--", s.name)
 	case initsystem.OpenRC, *initsystem.OpenRC:
-		command = "rc-service -- " + shell.Quote(s.name) + " status"
+		command = shell.Exec("rc-service", "--", s.name, "status")
 	default:
 		return m.ServiceIsRunning(ctx, s.host.runner(endOnCancel), s.name), nil
 	}

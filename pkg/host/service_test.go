@@ -185,7 +185,7 @@ func TestCanceledInstallationContinues(t *testing.T) {
 func TestCommandsOf(t *testing.T) {
 	for _, manager := range []string{"apt", "dnf", "yum", "zypper", "apk", "pacman"} {
 		commands, ok := commandsOf(manager)
-		if !ok || strings.Count(commands.installed, "%s") != 1 || strings.Count(commands.available, "%s") != 1 {
+		if !ok || strings.Count(commands.installed.String()+commands.available.String(), `"$package"`) != 2 {
 			t.Errorf("%s: %+v", manager, commands)
 		}
 	}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // sameFileScript checks whether $path has $size bytes with the SHA-256 $sum. If so, it sets the mode. If not, it exits with
@@ -52,15 +54,18 @@ func (h *Conn) Upload(ctx context.Context, src io.Reader, size int64, sha256hex,
 	if err != nil {
 		return false, err
 	}
-	given := variables("path", path, "size", fmt.Sprint(size), "sum", sha256hex, "mode", octal(mode), "random", random,
-		"missing", fmt.Sprint(exitNotExist))
-	err = h.Stream(ctx, given+sameFileScript, nil, nil)
+	given := func(script shell.Command) shell.Command {
+		return script.With("path", path).With("size", size).With("sum", sha256hex).With("mode", octal(mode)).
+			With("random", random).With("missing", exitNotExist)
+	}
+	err = h.Stream(ctx, given(shell.Script(sameFileScript)), nil, nil)
 	if err == nil {
 		return true, nil
 	}
 	var failed *CommandError
 	if errors.As(err, &failed) && failed.ExitCode == exitNotExist {
-		err = h.Stream(ctx, given+uploadScript, &progressReader{r: io.LimitReader(src, size), report: progress}, nil)
+		content := &progressReader{r: io.LimitReader(src, size), report: progress}
+		err = h.Stream(ctx, given(shell.Script(uploadScript)), content, nil)
 	}
 	if err != nil {
 		return false, fmt.Errorf("uploading %s to %s: %w", path, h.name, ofScript(err))

@@ -114,7 +114,7 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 const backupScript = `temp=$(mktemp -d) || exit 1
 trap 'rm -rf "$temp"' EXIT
 trap 'exit 1' HUP INT TERM
-TMPDIR=$temp `
+TMPDIR=$temp %s`
 
 // Backup streams a backup of this controller to out, and verifies it. It needs no quorum, but k0s has to run. If there's an error,
 // discard what was written to out.
@@ -128,7 +128,7 @@ func (n *Instance) Backup(ctx context.Context, out io.Writer) (Backup, error) {
 		taken, invalid = ReadBackup(copied)
 		_, _ = io.Copy(io.Discard, copied) // otherwise, the command would wait for a reader
 	}()
-	command := backupScript + shell.Join(append([]string{n.binary()}, n.inDataDir([]string{"backup", "--save-path", "-"})...))
+	command := shell.Format(backupScript, n.inDataDir([]string{n.binary(), "backup", "--save-path", "-"}))
 	err := n.Conn.Stream(ctx, command, nil, io.MultiWriter(out, copying))
 	_ = copying.Close() // it never returns an error
 	<-read

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // EnvironmentPath is the file with the environment variables of k0s's service. The variables can contain secrets, and only root
@@ -28,10 +30,10 @@ const (
 // setEnvironment sets the service's environment variables.
 func (n *Instance) setEnvironment(ctx context.Context, service string, variables map[string]string) error {
 	if len(variables) == 0 {
-		_, err := n.Conn.Output(ctx, "rm -f "+EnvironmentPath+" "+units+service+dropIn, nil)
+		_, err := n.Conn.Output(ctx, shell.Exec("rm", "-f", EnvironmentPath, units+service+dropIn), nil)
 		return err
 	}
-	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(EnvironmentPath), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(EnvironmentPath)), nil); err != nil {
 		return err
 	}
 	if err := n.Conn.WriteFile(ctx, EnvironmentPath, environmentFile(variables), 0o600); err != nil {
@@ -52,13 +54,13 @@ func environmentFile(variables map[string]string) []byte {
 }
 
 // useEnvironment returns a command that makes systemd or OpenRC read the file when it starts the service.
-func useEnvironment(service string) string {
-	return fmt.Sprintf(`if [ -d /run/systemd/system ]; then
-	mkdir -p %[2]s && printf '[Service]\nEnvironmentFile=-%[1]s\n' >%[3]s && systemctl daemon-reload
+func useEnvironment(service string) shell.Command {
+	return shell.Format(`if [ -d /run/systemd/system ]; then
+	mkdir -p %[1]s && printf '[Service]\nEnvironmentFile=-`+EnvironmentPath+`\n' >%[2]s && systemctl daemon-reload
 else
-	line='if [ -r %[1]s ]; then set -a; . %[1]s; set +a; fi'
-	grep -qxF "$line" /etc/conf.d/%[4]s 2>/dev/null || echo "$line" >>/etc/conf.d/%[4]s
-fi`, EnvironmentPath, units+service+dropIns, units+service+dropIn, service)
+	line='if [ -r `+EnvironmentPath+` ]; then set -a; . `+EnvironmentPath+`; set +a; fi'
+	grep -qxF "$line" %[3]s 2>/dev/null || echo "$line" >>%[3]s
+fi`, units+service+dropIns, units+service+dropIn, "/etc/conf.d/"+service)
 }
 
 // variable matches a variable in the format of environmentFile.

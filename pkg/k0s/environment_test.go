@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // shellMachine runs the commands locally, below a temporary root folder. Its k0s and systemctl do nothing.
@@ -33,21 +35,22 @@ func newShellMachine(t *testing.T, folders ...string) *shellMachine {
 	return m
 }
 
-func (m *shellMachine) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
+func (m *shellMachine) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	var out strings.Builder
 	err := m.Stream(ctx, command, stdin, &out)
 	return out.String(), err
 }
 
-func (m *shellMachine) Stream(ctx context.Context, command string, _ io.Reader, stdout io.Writer) error {
+func (m *shellMachine) Stream(ctx context.Context, script shell.Command, _ io.Reader, stdout io.Writer) error {
+	command := script.String()
 	m.commands = append(m.commands, command)
 	for _, folder := range []string{"/etc/", "/run/", "/usr/local/"} {
 		command = strings.ReplaceAll(command, folder, m.root+folder)
 	}
-	shell := exec.CommandContext(ctx, "sh", "-c", command)
-	shell.Env = append(os.Environ(), "PATH="+m.root+"/usr/local/bin:"+os.Getenv("PATH"), "TMPDIR="+m.root)
-	shell.Stdout = stdout
-	return shell.Run()
+	sh := exec.CommandContext(ctx, "sh", "-c", command)
+	sh.Env = append(os.Environ(), "PATH="+m.root+"/usr/local/bin:"+os.Getenv("PATH"), "TMPDIR="+m.root)
+	sh.Stdout = stdout
+	return sh.Run()
 }
 
 func (m *shellMachine) ReadFile(_ context.Context, path string) ([]byte, error) {

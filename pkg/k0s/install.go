@@ -71,7 +71,8 @@ func (n *Instance) Install(ctx context.Context, install Install) error {
 // Reinstall replaces the service of a host that has joined a cluster, including the environment variables from k0sctl. It doesn't restart k0s.
 func (n *Instance) Reinstall(ctx context.Context, install Install) error {
 	file := units + install.service() + k0sctlDropIn
-	if _, err := n.Conn.Output(ctx, "[ ! -e "+file+" ] || sed -i '/^Environment=/d' "+file, nil); err != nil {
+	command := shell.Format("[ ! -e %[1]s ] || sed -i '/^Environment=/d' %[1]s", file)
+	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("replacing the environment variables in %s: %w", file, err)
 	}
 	return n.Install(ctx, install)
@@ -85,7 +86,7 @@ func (n *Instance) Start(ctx context.Context) error {
 	_, err := n.run(ctx, "start")
 	if err != nil && strings.Contains(err.Error(), "failed state") {
 		// `k0s start` refuses to start a service in systemd's failed state, for example after an interrupted join.
-		if _, err := n.Conn.Output(ctx, "systemctl reset-failed "+ControllerService, nil); err != nil {
+		if _, err := n.Conn.Output(ctx, shell.Script("systemctl reset-failed "+ControllerService), nil); err != nil {
 			return fmt.Errorf("starting k0s: %w", err)
 		}
 		_, err = n.run(ctx, "start")
@@ -107,7 +108,7 @@ func (n *Instance) Reset(ctx context.Context) error {
 	if n.KubeletRootDir != "" {
 		args = append(args, "--kubelet-root-dir", n.KubeletRootDir)
 	}
-	command := "mkdir -p -m 0700 " + path.Dir(resetLock) + " && flock " + resetLock + " " + shell.Join(n.inDataDir(args))
+	command := shell.Format("mkdir -p -m 0700 %s && flock %s %s", path.Dir(resetLock), resetLock, n.inDataDir(args))
 	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("resetting k0s: %w", err)
 	}

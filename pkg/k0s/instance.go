@@ -14,8 +14,8 @@ import (
 
 // Conn runs commands and accesses files on the host, as root.
 type Conn interface {
-	Output(ctx context.Context, command string, stdin io.Reader) (string, error)
-	Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error
+	Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error)
+	Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error
 	ReadFile(ctx context.Context, path string) ([]byte, error)
 	WriteFile(ctx context.Context, path string, data []byte, mode fs.FileMode) error
 }
@@ -68,7 +68,7 @@ func (n *Instance) PKI(elements ...string) string {
 
 // run runs a k0s command. The arguments must not contain secrets, because every user on the host can see them.
 func (n *Instance) run(ctx context.Context, args ...string) (string, error) {
-	return n.Conn.Output(ctx, shell.Join(append([]string{n.binary()}, args...)), nil)
+	return n.Conn.Output(ctx, shell.Exec(append([]string{n.binary()}, args...)...), nil)
 }
 
 // runIn runs a k0s command with --data-dir, if that isn't the default. Don't use it for version, status, start and stop: they
@@ -111,17 +111,17 @@ func (n *Instance) ExternalKubeconfig(ctx context.Context) ([]byte, error) {
 	return []byte(out + "\n"), nil
 }
 
-// clientCertificateScript creates a client certificate and prints it with its key. It deletes both files, which k0s leaves in its pki
-// folder. k0s before v1.33 can't set the lifetime.
+// clientCertificateScript creates a client certificate with the command in its arguments, and prints it with its key.
+// It deletes both files, which k0s leaves in its pki folder. k0s before v1.33 can't set the lifetime.
 const clientCertificateScript = `trap 'rm -f -- "$file.crt" "$file.key"' EXIT
 trap 'exit 1' HUP INT TERM
-{ $create --certificate-expires-after 87600h || $create; } >/dev/null && cat -- "$file.crt" "$file.key"`
+{ "$@" --certificate-expires-after 87600h || "$@"; } >/dev/null && cat -- "$file.crt" "$file.key"`
 
 // ClientCertificate creates a client certificate for a user without groups, and returns it with its key. It's valid for ten years, or
 // for one year with k0s before v1.33.
 func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, error) {
-	create := shell.Join(append([]string{n.binary()}, n.inDataDir([]string{"kubeconfig", "create", user})...))
-	script := "file=" + shell.Quote(n.PKI(user)) + "\n" + strings.ReplaceAll(clientCertificateScript, "$create", create)
+	create := n.inDataDir([]string{n.binary(), "kubeconfig", "create", user})
+	script := shell.Script(clientCertificateScript, create...).With("file", n.PKI(user))
 	out, err := n.Conn.Output(ctx, script, nil)
 	if err != nil {
 		return nil, fmt.Errorf("creating a client certificate for %s: %w", user, err)
@@ -132,8 +132,8 @@ func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, 
 // HasEtcdData reports whether the host has an etcd database. If it does, k0s ignores a join token and continues as the same etcd
 // member (k0s v1.36.3, cmd/controller).
 func (n *Instance) HasEtcdData(ctx context.Context) (bool, error) {
-	file := shell.Word(path.Join(n.dataDir(), "etcd", "member", "snap", "db"))
-	out, err := n.Conn.Output(ctx, "if [ -e "+file+" ]; then echo yes; else echo no; fi", nil)
+	file := path.Join(n.dataDir(), "etcd", "member", "snap", "db")
+	out, err := n.Conn.Output(ctx, shell.Format("if [ -e %s ]; then echo yes; else echo no; fi", file), nil)
 	if err != nil {
 		return false, fmt.Errorf("looking for etcd's data: %w", err)
 	}

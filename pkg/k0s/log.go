@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // recentLog prints k0s's recent log. With OpenRC, it's a file.
@@ -21,19 +23,19 @@ const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4
 
 // LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
 func (n *Instance) LastError(ctx context.Context) string {
-	return n.lastErrorIn(ctx, recentLog)
+	return n.lastErrorIn(ctx, shell.Script(recentLog))
 }
 
 // StartError is like LastError, but prefers errors since the service's last start.
 func (n *Instance) StartError(ctx context.Context, service string) string {
-	if text := n.lastErrorIn(ctx, "service="+service+"; "+currentLog); text != "" {
+	if text := n.lastErrorIn(ctx, shell.Script(currentLog).With("service", service)); text != "" {
 		return text
 	}
 	return n.LastError(ctx)
 }
 
-func (n *Instance) lastErrorIn(ctx context.Context, command string) string {
-	log, err := n.Conn.Output(ctx, "{ "+command+"; } 2>/dev/null | "+onlyErrors, nil)
+func (n *Instance) lastErrorIn(ctx context.Context, command shell.Command) string {
+	log, err := n.Conn.Output(ctx, shell.Format("{ %s; } 2>/dev/null | %s", command, shell.Script(onlyErrors)), nil)
 	if err != nil {
 		return "" // there's another way to find out: the user reads the log
 	}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // scriptedMachine returns prepared answers to commands, and stores files. Unexpected commands fail.
@@ -35,7 +37,8 @@ func newMachine(t *testing.T, answers map[string]answer) *scriptedMachine {
 	return &scriptedMachine{t: t, answers: answers, files: map[string]file{}}
 }
 
-func (m *scriptedMachine) Output(_ context.Context, command string, stdin io.Reader) (string, error) {
+func (m *scriptedMachine) Output(_ context.Context, script shell.Command, stdin io.Reader) (string, error) {
+	command := script.String()
 	m.commands = append(m.commands, command)
 	if stdin != nil {
 		m.t.Errorf("%s has standard input", command)
@@ -47,7 +50,7 @@ func (m *scriptedMachine) Output(_ context.Context, command string, stdin io.Rea
 	return a.output, a.err
 }
 
-func (m *scriptedMachine) Stream(_ context.Context, command string, _ io.Reader, _ io.Writer) error {
+func (m *scriptedMachine) Stream(_ context.Context, command shell.Command, _ io.Reader, _ io.Writer) error {
 	return fmt.Errorf("unexpected command: %s", command)
 }
 

@@ -27,10 +27,10 @@ func (n *Instance) RecoveryRole(ctx context.Context) (string, error) {
 // MarkRecovery stores the host's role. An empty one removes the file.
 func (n *Instance) MarkRecovery(ctx context.Context, role string) error {
 	if role == "" {
-		_, err := n.Conn.Output(ctx, "rm -f "+RecoveryPath, nil)
+		_, err := n.Conn.Output(ctx, shell.Script("rm -f "+RecoveryPath), nil)
 		return err
 	}
-	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(RecoveryPath), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(RecoveryPath)), nil); err != nil {
 		return err
 	}
 	return n.Conn.WriteFile(ctx, RecoveryPath, []byte(role+"\n"), 0o644)
@@ -38,9 +38,10 @@ func (n *Instance) MarkRecovery(ctx context.Context, role string) error {
 
 // CheckCopy returns an error if the disk has no space for a copy of etcd's data.
 func (n *Instance) CheckCopy(ctx context.Context) error {
-	data := shell.Quote(path.Join(n.dataDir(), "etcd"))
+	data := path.Join(n.dataDir(), "etcd")
 	var needed, free int64 // in kilobytes
-	out, err := n.Conn.Output(ctx, "du -sk "+data+" | cut -f1; df -Pk "+data+" | awk 'NR == 2 { print $4 }'", nil)
+	command := shell.Format("du -sk %[1]s | cut -f1; df -Pk %[1]s | awk 'NR == 2 { print $4 }'", data)
+	out, err := n.Conn.Output(ctx, command, nil)
 	if err == nil {
 		_, err = fmt.Sscan(out, &needed, &free)
 	}
@@ -57,9 +58,9 @@ func (n *Instance) CheckCopy(ctx context.Context) error {
 
 // CopyEtcdData copies etcd's data to another directory on the same disk, unless the copy already exists. etcd must be stopped.
 func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
-	from, to := shell.Quote(path.Join(n.dataDir(), "etcd")), shell.Quote(to)
-	part := to + ".part"
-	_, err := n.Conn.Output(ctx, fmt.Sprintf("[ -e %[1]s ] || { rm -rf %[2]s && cp -a %[3]s %[2]s && sync && mv %[2]s %[1]s; }", to, part, from), nil)
+	command := shell.Format("[ -e %[1]s ] || { rm -rf %[2]s && cp -a %[3]s %[2]s && sync && mv %[2]s %[1]s; }",
+		to, to+".part", path.Join(n.dataDir(), "etcd"))
+	_, err := n.Conn.Output(ctx, command, nil)
 	if err != nil {
 		return fmt.Errorf("copying etcd's data: %w", err)
 	}
@@ -68,7 +69,7 @@ func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
 
 // IsolateEtcd returns a command that runs the host's etcd without the other members, until its standard input is closed. etcd then has only
 // this member. Unlike k0s, it doesn't accept connections from other hosts.
-func (n *Instance) IsolateEtcd(name string) string {
+func (n *Instance) IsolateEtcd(name string) shell.Command {
 	pki := func(file string) string { return n.PKI("etcd", file) }
 	const clients = "https://127.0.0.1:2379"
 	words := []string{
@@ -77,13 +78,13 @@ func (n *Instance) IsolateEtcd(name string) string {
 		"--client-cert-auth", "--trusted-ca-file", pki("ca.crt"), "--cert-file", pki("server.crt"), "--key-file", pki("server.key"),
 		"--quota-backend-bytes", "-1", "--log-level", "error",
 	}
-	return shell.Join(words) + ` </dev/null &
+	return shell.Format(`%s </dev/null &
 pid=$!
 exec 3<&0 # a background command would otherwise read from /dev/null
 { cat <&3 >/dev/null; kill $pid; } >/dev/null 2>&1 &
 wait $pid
 code=$?
-[ $code -eq 143 ] || exit $code`
+[ $code -eq 143 ] || exit $code`, words)
 }
 
 // halt stops the controller's service. While etcd has no quorum, `k0s stop` would wait half a minute for the API server, which waits for etcd.
@@ -104,7 +105,7 @@ wait $stopping`
 
 // Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after a power failure.
 func (n *Instance) Halt(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, halt, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Script(halt), nil); err != nil {
 		return fmt.Errorf("stopping k0s: %w", err)
 	}
 	return nil

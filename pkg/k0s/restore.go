@@ -23,8 +23,8 @@ func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte)
 	changed, changing := io.Pipe()
 	defer changed.Close()
 	go func() { changing.CloseWithError(prepareRestore(backup, changing, config)) }()
-	command := fmt.Sprintf("umask 077; mkdir -p %s && rm -rf %s && %s", path.Dir(ConfigPath), shell.Quote(path.Join(n.dataDir(), "etcd")),
-		shell.Join(n.inDataDir([]string{n.binary(), "restore", "-", "--config-out", ConfigPath})))
+	command := shell.Format("umask 077; mkdir -p %s && rm -rf %s && %s", path.Dir(ConfigPath),
+		path.Join(n.dataDir(), "etcd"), n.inDataDir([]string{n.binary(), "restore", "-", "--config-out", ConfigPath}))
 	if _, err := n.Conn.Output(ctx, command, changed); err != nil {
 		return fmt.Errorf("restoring the backup: %w", err)
 	}

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // BackupDir is the folder with the scheduled backups. Only root can enter it.
@@ -160,7 +162,7 @@ func (n *Instance) HasBackupSchedule(ctx context.Context, s BackupSchedule) (boo
 			return false, fmt.Errorf("reading the backup schedule: %w", err)
 		}
 	}
-	out, err := n.Conn.Output(ctx, "if systemctl is-active --quiet "+BackupService+".timer; then echo yes; fi", nil)
+	out, err := n.Conn.Output(ctx, shell.Script("if systemctl is-active --quiet "+BackupService+".timer; then echo yes; fi"), nil)
 	if err != nil {
 		return false, fmt.Errorf("checking the backup timer: %w", err)
 	}
@@ -169,7 +171,7 @@ func (n *Instance) HasBackupSchedule(ctx context.Context, s BackupSchedule) (boo
 
 // ScheduleBackups installs the timer. It needs systemd.
 func (n *Instance) ScheduleBackups(ctx context.Context, s BackupSchedule) error {
-	_, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(schedulePath), nil)
+	_, err := n.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(schedulePath)), nil)
 	files := n.scheduleFiles(s)
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		mode := fs.FileMode(0o644)
@@ -182,7 +184,7 @@ func (n *Instance) ScheduleBackups(ctx context.Context, s BackupSchedule) error 
 	}
 	if err == nil {
 		const timer = BackupService + ".timer"
-		_, err = n.Conn.Output(ctx, "systemctl daemon-reload && systemctl -q enable "+timer+" && systemctl restart "+timer, nil)
+		_, err = n.Conn.Output(ctx, shell.Script("systemctl daemon-reload && systemctl -q enable "+timer+" && systemctl restart "+timer), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("scheduling backups: %w", err)
@@ -196,7 +198,7 @@ func (n *Instance) UnscheduleBackups(ctx context.Context) error {
 	systemctl -q disable --now ` + BackupService + `.timer && systemctl stop ` + BackupService + `
 fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + ` ` + schedulePath +
 		` /var/lib/systemd/timers/stamp-` + BackupService + `.timer && systemctl daemon-reload`
-	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Script(command), nil); err != nil {
 		return fmt.Errorf("removing the backup schedule: %w", err)
 	}
 	return nil
@@ -206,7 +208,7 @@ fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + 
 func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
 	const command = `if [ -n "$(find ` + BackupDir + ` -name '*.tar.gz' -newer ` + schedulePath + ` 2>/dev/null)" ] &&
 	! systemctl is-failed --quiet ` + BackupService + `; then echo yes; fi`
-	out, err := n.Conn.Output(ctx, command, nil)
+	out, err := n.Conn.Output(ctx, shell.Script(command), nil)
 	if err != nil {
 		return false, fmt.Errorf("checking the last backup: %w", err)
 	}
@@ -215,7 +217,7 @@ func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
 
 // ListBackups returns the names of the files in BackupDir.
 func (n *Instance) ListBackups(ctx context.Context) ([]string, error) {
-	out, err := n.Conn.Output(ctx, "ls "+BackupDir+" 2>/dev/null || :", nil)
+	out, err := n.Conn.Output(ctx, shell.Script("ls "+BackupDir+" 2>/dev/null || :"), nil)
 	if err != nil {
 		return nil, fmt.Errorf("listing backups: %w", err)
 	}
@@ -224,7 +226,7 @@ func (n *Instance) ListBackups(ctx context.Context) ([]string, error) {
 
 // DeleteBackups deletes BackupDir.
 func (n *Instance) DeleteBackups(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, "rm -rf "+BackupDir, nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Script("rm -rf "+BackupDir), nil); err != nil {
 		return fmt.Errorf("deleting backups: %w", err)
 	}
 	return nil

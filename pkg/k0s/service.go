@@ -36,7 +36,7 @@ echo end`
 
 // Service returns how the service with this name runs.
 func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
-	out, err := n.Conn.Output(ctx, "service="+name+" binary="+shell.Quote(n.binary())+"\n"+serviceScript, nil)
+	out, err := n.Conn.Output(ctx, shell.Script(serviceScript).With("service", name).With("binary", n.binary()), nil)
 	lines := strings.SplitN(out, "\n", 4)
 	if err == nil && len(lines) < 4 {
 		err = io.ErrUnexpectedEOF
@@ -61,6 +61,6 @@ systemctl -q is-active "$service" || echo k0s
 // Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started. Without systemd, it finds
 // none.
 func (n *Instance) Crashing(ctx context.Context, service string) ([]string, error) {
-	out, err := n.Conn.Output(ctx, "service="+service+"\n"+crashScript, nil)
+	out, err := n.Conn.Output(ctx, shell.Script(crashScript).With("service", service), nil)
 	return strings.Fields(out), err
 }

@@ -38,8 +38,9 @@ func (n *Instance) createdTokens() string { return path.Join(n.dataDir(), "kubec
 // CreateToken creates a join token for the role "controller" or "worker". The host keeps a copy, so that InvalidateTokens finds it even
 // if this process is killed.
 func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Duration) (Token, error) {
-	create := shell.Join(n.inDataDir([]string{n.binary(), "token", "create", "--role", role, "--expiry", expiry.String()}))
-	out, err := n.Conn.Output(ctx, `token=$(`+create+`) && umask 077 && echo "$token" >>`+shell.Quote(n.createdTokens())+` && echo "$token"`, nil)
+	create := n.inDataDir([]string{n.binary(), "token", "create", "--role", role, "--expiry", expiry.String()})
+	command := shell.Format(`token=$(%s) && umask 077 && echo "$token" >>%s && echo "$token"`, create, n.createdTokens())
+	out, err := n.Conn.Output(ctx, command, nil)
 	if err != nil {
 		return Token{}, fmt.Errorf("creating a %s token: %w", role, err)
 	}
@@ -69,13 +70,13 @@ func (n *Instance) InvalidateTokens(ctx context.Context) error {
 			return fmt.Errorf("invalidating %s: %w", token, err)
 		}
 	}
-	_, err = n.Conn.Output(ctx, "rm -f "+shell.Quote(n.createdTokens()), nil)
+	_, err = n.Conn.Output(ctx, shell.Exec("rm", "-f", n.createdTokens()), nil)
 	return err
 }
 
 // WriteToken writes the token to the host. Only root can read it.
 func (n *Instance) WriteToken(ctx context.Context, token Token) error {
-	if _, err := n.Conn.Output(ctx, "mkdir -p "+path.Dir(TokenPath), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(TokenPath)), nil); err != nil {
 		return fmt.Errorf("writing the join token: %w", err)
 	}
 	if token.encoded == nil {

@@ -3,6 +3,7 @@ package k0s
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -29,7 +30,7 @@ fi
 
 // Leftovers lists the files that Reset leaves behind: CNIDirs, and k0s's own configuration.
 func (n *Instance) Leftovers(ctx context.Context) ([]string, error) {
-	out, err := n.Conn.Output(ctx, leftovers, nil)
+	out, err := n.Conn.Output(ctx, shell.Script(leftovers), nil)
 	if err != nil {
 		return nil, fmt.Errorf("looking for k0s's leftover files: %w", err)
 	}
@@ -41,8 +42,8 @@ func (n *Instance) Wipe(ctx context.Context, paths ...string) error {
 	if err := n.ClearToken(ctx); err != nil {
 		return err
 	}
-	remove := "rm -rf -- " + shell.Join(paths) + `
-rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerService + dropIns + ` 2>/dev/null || true`
+	remove := shell.Format(`rm -rf -- %s
+rmdir /etc/k0s `+units+ControllerService+dropIns+` `+units+WorkerService+dropIns+` 2>/dev/null || true`, paths)
 	if _, err := n.Conn.Output(ctx, remove, nil); err != nil {
 		return fmt.Errorf("removing k0s's leftover files: %w", err)
 	}
@@ -60,15 +61,15 @@ func (n *Instance) KillContainers(ctx context.Context) error {
 
 // killContainers returns a command that kills the shims of the containerd with this socket, and their children. It skips shims in other
 // PID namespaces, which belong to a k0s that runs in a container.
-func killContainers(socket string) string {
-	return `for shim in $(pgrep -f '^[^ ]*containerd-shim.* -address ` + socket + `'); do
+func killContainers(socket string) shell.Command {
+	return shell.Format(`for shim in $(pgrep -f %s); do
 	[ "$(readlink /proc/$shim/ns/pid)" != "$(readlink /proc/self/ns/pid)" ] || kill -KILL $(pgrep -P $shim) $shim
-done; true`
+done; true`, "^[^ ]*containerd-shim.* -address "+regexp.QuoteMeta(socket))
 }
 
 // HasData reports whether k0s's data directory contains anything.
 func (n *Instance) HasData(ctx context.Context) (bool, error) {
-	out, err := n.Conn.Output(ctx, "ls -A "+shell.Word(n.dataDir())+" 2>/dev/null | head -n 1", nil)
+	out, err := n.Conn.Output(ctx, shell.Format("ls -A %s 2>/dev/null | head -n 1", n.dataDir()), nil)
 	if err != nil {
 		return false, fmt.Errorf("looking for k0s's data: %w", err)
 	}
@@ -76,9 +77,9 @@ func (n *Instance) HasData(ctx context.Context) (bool, error) {
 }
 
 // terminate returns a command that terminates one of k0s's processes. k0s stores its ID in a file.
-func terminate(process string) string {
-	return `pid=$(cat /run/k0s/` + process + `.pid 2>/dev/null) || exit 0
-[ "$(cat "/proc/$pid/comm" 2>/dev/null)" != ` + process + ` ] || kill -TERM "$pid"`
+func terminate(process string) shell.Command {
+	return shell.Format(`pid=$(cat %s 2>/dev/null) || exit 0
+[ "$(cat "/proc/$pid/comm" 2>/dev/null)" != %s ] || kill -TERM "$pid"`, "/run/k0s/"+process+".pid", process)
 }
 
 // EndAPIConnections terminates the host's API server, which closes its connections gracefully. k0s starts it again within
@@ -94,7 +95,8 @@ func (n *Instance) EndAPIConnections(ctx context.Context) error {
 // hang then, until systemd kills it after 90 seconds. keepalived would keep the address for that time, and forever if k0s doesn't restart.
 func (n *Instance) ReleaseAddress(ctx context.Context) error {
 	// k0s starts keepalived again, but only writes its configuration when k0s itself starts.
-	if _, err := n.Conn.Output(ctx, "rm -f /run/k0s/keepalived.conf\n"+terminate("keepalived"), nil); err != nil {
+	command := shell.Format("rm -f /run/k0s/keepalived.conf\n%s", terminate("keepalived"))
+	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("releasing the virtual address: %w", err)
 	}
 	return nil

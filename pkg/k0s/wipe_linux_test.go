@@ -20,7 +20,7 @@ func TestKillContainers(t *testing.T) {
 		}
 		output := bufio.NewReader(pipe)
 		_, _ = output.ReadString('\n')
-		if out, err := exec.Command("sh", "-c", killContainers(ours)).CombinedOutput(); err != nil {
+		if out, err := exec.Command("sh", "-c", killContainers(ours).String()).CombinedOutput(); err != nil {
 			t.Errorf("%v: %s", err, out)
 		}
 		input.Close()

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"text/template"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 const (
@@ -153,15 +155,18 @@ func (i Instance) config(complete bool) []byte {
 	return b.Bytes()
 }
 
-// Apply is a shell script that makes keepalived use the file at IncludedPath. It also makes HAProxy's service update StatePath.
-//
 //go:embed apply.sh
-var Apply string
+var applyScript string
 
-// Remove is a shell script that reverts Apply.
-//
 //go:embed remove.sh
-var Remove string
+var removeScript string
+
+// Apply returns a script that makes keepalived use the file at IncludedPath. It also makes HAProxy's service update
+// StatePath.
+func Apply() shell.Command { return shell.Trusted(applyScript) } //nolint:forbidigo // an embedded script
+
+// Remove returns a script that reverts Apply.
+func Remove() shell.Command { return shell.Trusted(removeScript) } //nolint:forbidigo // an embedded script
 
 // Assigns reports whether a configuration file contains the address.
 func Assigns(config []byte, address netip.Addr) bool {

@@ -18,6 +18,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // machine gives root access to the host that the helper runs on.
@@ -33,8 +35,8 @@ const lockInterval = 50 * time.Millisecond
 const maxStderr = 2 << 10
 
 // Output runs a shell command in a clean environment.
-func (machine) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command)
+func (machine) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command.String())
 	var stderr bytes.Buffer
 	cmd.Env, cmd.Dir, cmd.Stdin, cmd.Stderr = []string{searchPath, "LC_ALL=C", "HOME=/"}, "/", stdin, &stderr
 	// A separate process group lets us also kill the command's children.
@@ -47,7 +49,7 @@ func (machine) Output(ctx context.Context, command string, stdin io.Reader) (str
 	}
 	if err != nil {
 		output := strings.TrimSpace(stderr.String())
-		line, _, _ := strings.Cut(command, "\n")
+		line, _, _ := strings.Cut(command.String(), "\n")
 		return "", fmt.Errorf("running `%s`: %s: %w", line, output[:min(len(output), maxStderr)], err)
 	}
 	return strings.TrimSuffix(string(out), "\n"), nil

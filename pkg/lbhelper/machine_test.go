@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestWriteFileKeepsMode(t *testing.T) {
@@ -75,17 +77,17 @@ func TestLockIsExclusive(t *testing.T) {
 func TestOutputUsesCleanEnvironmentAndContext(t *testing.T) {
 	t.Setenv("LD_PRELOAD_TEST", "evil")
 	m := machine{}
-	out, err := m.Output(t.Context(), `echo "$LD_PRELOAD_TEST$PATH"; cat`, strings.NewReader("given"))
+	out, err := m.Output(t.Context(), shell.Script(`echo "$LD_PRELOAD_TEST$PATH"; cat`), strings.NewReader("given"))
 	if err != nil || out != strings.TrimPrefix(searchPath, "PATH=")+"\ngiven" {
 		t.Errorf("%q, %v", out, err)
 	}
-	if _, err := m.Output(t.Context(), "echo why >&2; exit 3", nil); err == nil || !strings.Contains(err.Error(), "why") {
+	if _, err := m.Output(t.Context(), shell.Script("echo why >&2; exit 3"), nil); err == nil || !strings.Contains(err.Error(), "why") {
 		t.Errorf("%v", err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	start := time.Now()
-	if _, err := m.Output(ctx, "sleep 60 & wait", nil); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := m.Output(ctx, shell.Script("sleep 60 & wait"), nil); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
 	if took := time.Since(start); took > 10*time.Second {

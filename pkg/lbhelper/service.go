@@ -7,6 +7,8 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // service controls HAProxy through systemd or OpenRC.
@@ -20,9 +22,9 @@ func systemdRuns() bool {
 
 // Running says whether the service is running.
 func (service) Running(ctx context.Context) (bool, error) {
-	command, stopped := "systemctl is-active --quiet -- haproxy", isStoppedUnit
+	command, stopped := shell.Script("systemctl is-active --quiet -- haproxy"), isStoppedUnit
 	if !systemdRuns() {
-		command, stopped = "rc-service -- haproxy status >/dev/null", isStoppedService
+		command, stopped = shell.Script("rc-service -- haproxy status >/dev/null"), isStoppedService
 	}
 	_, err := machine{}.Output(ctx, command, nil)
 	var failed *exec.ExitError
@@ -49,16 +51,16 @@ func (s service) Reload(ctx context.Context) error { return s.do(ctx, "reload") 
 // Enable makes HAProxy start at boot.
 func (s service) Enable(ctx context.Context) error {
 	if !systemdRuns() {
-		_, err := machine{}.Output(ctx, "rc-update add haproxy default", nil)
+		_, err := machine{}.Output(ctx, shell.Script("rc-update add haproxy default"), nil)
 		return err
 	}
 	return s.do(ctx, "enable")
 }
 
 func (service) do(ctx context.Context, action string) error {
-	command := "systemctl " + action + " -- haproxy"
+	command := shell.Exec("systemctl", action, "--", "haproxy")
 	if !systemdRuns() {
-		command = "rc-service -- haproxy " + action
+		command = shell.Exec("rc-service", "--", "haproxy", action)
 	}
 	_, err := machine{}.Output(ctx, command, nil)
 	return err

@@ -49,6 +49,11 @@ func Trusted(script string, args ...string) Command {
 	return Command{"set -- " + Join(args) + "\n" + script}
 }
 
+// With returns the command after an assignment to a shell variable. The value is printed and becomes one word.
+func (c Command) With(name constant, value any) Command {
+	return Command{string(name) + "=" + Word(fmt.Sprint(value)) + "\n" + c.text}
+}
+
 // And returns a command that runs the commands until one fails.
 func And(commands ...Command) Command {
 	texts := make([]string, len(commands))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -84,7 +85,7 @@ func holds(ctx context.Context, h *loadbalancer.HAProxyMachine, addresses []neti
 		if slices.Contains(h.Facts.Addresses, address) {
 			return true, nil
 		}
-		out, err := h.Conn.Output(ctx, "grep -rlsFw "+address.String()+" /etc/keepalived || true", nil)
+		out, err := h.Conn.Output(ctx, shell.Format("grep -rlsFw %s /etc/keepalived || true", address), nil)
 		if err != nil || out != "" {
 			return err == nil, err
 		}
@@ -96,7 +97,7 @@ func holds(ctx context.Context, h *loadbalancer.HAProxyMachine, addresses []neti
 const tryTimeout = 5 * time.Second
 
 // listenCommand listens on a TCP port until its standard input is closed. That also happens if the connection is lost.
-const listenCommand = "systemd-socket-activate --accept --inetd --listen=%d true & cat >/dev/null; kill $!; wait"
+const listenCommand = "systemd-socket-activate --accept --inetd --listen=%s true & cat >/dev/null; kill $!; wait"
 
 // tryAddress connects from every controller to every port of the load balancer's address. If HAProxy doesn't listen on a port
 // yet, systemd listens there in the meantime. On hosts without systemd, that's not possible, so a refused connection counts as
@@ -123,7 +124,8 @@ func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbala
 			listening.Go(func() {
 				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*tryTimeout)
 				defer cancel()
-				_, _ = h.Conn.Output(ctx, fmt.Sprintf(listenCommand, port), untilDone) // if this fails, connecting fails, too
+				// If this fails, connecting fails, too.
+				_, _ = h.Conn.Output(ctx, shell.Format(listenCommand, port), untilDone)
 			})
 		}
 	}

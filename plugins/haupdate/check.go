@@ -109,12 +109,12 @@ func checkConfig(ctx context.Context, u *drift.Update, binary string, components
 	for _, gates := range u.Entry.FlagValues("--feature-gates") { // some settings need one, such as a network with only IPv6
 		validate = append(validate, "--feature-gates="+gates)
 	}
-	if _, err := u.Conn.Output(ctx, shell.Join(validate), bytes.NewReader(text)); err != nil {
+	if _, err := u.Conn.Output(ctx, shell.Exec(validate...), bytes.NewReader(text)); err != nil {
 		return fmt.Errorf("k0s refuses spec.k0s.config: %w", reason(err))
 	}
 	for _, c := range components {
-		program := shell.Quote(path.Join(u.Entry.DataDirOrDefault(), "bin", c.Component)) // k0s doesn't unpack disabled components
-		if err := u.Conn.Script(ctx, "[ ! -x "+program+" ] || "+program+" "+shell.Join(c.Args)+" --version"); err != nil {
+		program := path.Join(u.Entry.DataDirOrDefault(), "bin", c.Component) // k0s doesn't unpack disabled components
+		if err := u.Conn.Script(ctx, shell.Format("[ ! -x %[1]s ] || %[1]s %[2]s --version", program, c.Args)); err != nil {
 			return fmt.Errorf("%s refuses %s: %w", c.Component, c.Path, reason(err))
 		}
 	}

@@ -30,7 +30,7 @@ func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift) step.
 		Run:   func(ctx context.Context) error { return stage(ctx, cp, d) },
 		Undo: func(ctx context.Context) error {
 			return machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, u *drift.Update) error {
-				_, _ = u.Conn.Output(ctx, "rm -f "+shell.Quote(u.NewBinary()), nil) // the file only wastes space
+				_, _ = u.Conn.Output(ctx, shell.Exec("rm", "-f", u.NewBinary()), nil) // the file only wastes space
 				return nil
 			})
 		},

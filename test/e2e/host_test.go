@@ -20,6 +20,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // connector returns a connector that knows the host keys of the lab's hosts, and can't ask for confirmation.
@@ -135,7 +136,7 @@ func TestHostsOverSSH(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer frozen.Thaw(context.Background())
-		if _, err := h.Output(ctx, "true", nil); !errors.Is(err, host.ErrDisconnected) {
+		if _, err := h.Output(ctx, shell.Script("true"), nil); !errors.Is(err, host.ErrDisconnected) {
 			t.Errorf("got %v, want %v", err, host.ErrDisconnected)
 		}
 		c.Timeout = time.Second
@@ -147,11 +148,11 @@ func TestHostsOverSSH(t *testing.T) {
 // checkRoot runs commands as root, and tests files, facts, connections and locks.
 func (s *site) checkRoot(t *testing.T, h *host.Conn) {
 	ctx := t.Context()
-	if out, err := h.Output(ctx, "id -u; cat", strings.NewReader("by stdin")); err != nil || out != "0\nby stdin" {
+	if out, err := h.Output(ctx, shell.Script("id -u; cat"), strings.NewReader("by stdin")); err != nil || out != "0\nby stdin" {
 		t.Fatalf("output %q, %v", out, err)
 	}
 	var failed *host.CommandError
-	if _, err := h.Output(ctx, "echo sorry >&2; exit 3", nil); !errors.As(err, &failed) || failed.ExitCode != 3 || failed.Stderr != "sorry\n" {
+	if _, err := h.Output(ctx, shell.Script("echo sorry >&2; exit 3"), nil); !errors.As(err, &failed) || failed.ExitCode != 3 || failed.Stderr != "sorry\n" {
 		t.Errorf("error %#v", err)
 	}
 	const path = "/root/secret file"
@@ -213,7 +214,9 @@ func (s *site) checkCancel(t *testing.T, h *host.Conn) {
 	ctx, cancel := context.WithCancel(t.Context())
 	read, write := io.Pipe()
 	done := make(chan error, 1)
-	go func() { done <- h.Stream(ctx, "trap '' HUP; echo ready; sleep 98765 & wait; sleep 98765", nil, write) }()
+	go func() {
+		done <- h.Stream(ctx, shell.Script("trap '' HUP; echo ready; sleep 98765 & wait; sleep 98765"), nil, write)
+	}()
 	if _, err := io.ReadFull(read, make([]byte, len("ready\n"))); err != nil {
 		t.Fatal(err)
 	}
@@ -223,7 +226,7 @@ func (s *site) checkCancel(t *testing.T, h *host.Conn) {
 	}
 	deadline := time.Now().Add(5 * time.Second)
 	for {
-		out, err := h.Output(t.Context(), "pgrep -xf 'sleep 98765' || echo gone", nil)
+		out, err := h.Output(t.Context(), shell.Script("pgrep -xf 'sleep 98765' || echo gone"), nil)
 		if err == nil && out == "gone" {
 			return
 		}

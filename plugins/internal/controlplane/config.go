@@ -10,6 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
@@ -179,12 +180,12 @@ func (m *Controller) WriteConfig(ctx context.Context, object config.Object) erro
 		return nil
 	default:
 		// Don't replace an existing backup, because it's closer to what the user wrote.
-		const backup = k0s.ConfigBackupPath
-		if _, err := m.Conn.Output(ctx, "[ -e "+backup+" ] || cp -p "+k0s.ConfigPath+" "+backup, nil); err != nil {
+		backUp := shell.Format("[ -e %[2]s ] || cp -p %[1]s %[2]s", k0s.ConfigPath, k0s.ConfigBackupPath)
+		if _, err := m.Conn.Output(ctx, backUp, nil); err != nil {
 			return fmt.Errorf("backing up %s: %w", k0s.ConfigPath, err)
 		}
 	}
-	if _, err := m.Conn.Output(ctx, "mkdir -p /etc/k0s", nil); err != nil {
+	if _, err := m.Conn.Output(ctx, shell.Script("mkdir -p /etc/k0s"), nil); err != nil {
 		return fmt.Errorf("writing %s: %w", k0s.ConfigPath, err)
 	}
 	if err := m.Conn.WriteFile(ctx, k0s.ConfigPath, text, 0o600); err != nil {

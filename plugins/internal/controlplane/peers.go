@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -208,7 +209,7 @@ func (cp *ControlPlane) HoldersAmong(ctx context.Context, controllers []*Control
 		addresses, err := machine.Resolve(ctx, m.Conn, cp.File.LoadBalancer.Address)
 		for _, address := range addresses {
 			var found string
-			found, err = m.Conn.Output(ctx, "ip -o addr show to "+address.String(), nil)
+			found, err = m.Conn.Output(ctx, shell.Format("ip -o addr show to %s", address), nil)
 			if err == nil && strings.TrimSpace(found) != "" {
 				has[slices.Index(controllers, m)] = true
 			}

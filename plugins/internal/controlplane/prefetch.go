@@ -78,7 +78,7 @@ func (p *prefetched) Facts(ctx context.Context) (*host.Facts, error) {
 }
 
 // Output runs a command.
-func (p *prefetched) Output(ctx context.Context, command string, stdin io.Reader) (string, error) {
+func (p *prefetched) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	ctx, cancel := p.limit(ctx)
 	defer cancel()
 	return p.Conn.Output(ctx, command, stdin)
@@ -110,11 +110,11 @@ func readFiles(ctx context.Context, remote machine.Conn, paths []string) (map[st
 	if len(paths) == 0 {
 		return nil, nil
 	}
-	command := "set -- " + shell.Join(paths) + "\n" + `for f; do
+	command := shell.Script(`for f; do
 	shift
 	[ ! -e "$f" ] || set -- "$@" "$f"
 done
-[ $# -eq 0 ] || tar -chf - "$@" 2>/dev/null # it warns that it removes the first slash`
+[ $# -eq 0 ] || tar -chf - "$@" 2>/dev/null # it warns that it removes the first slash`, paths...)
 	var out bytes.Buffer
 	if err := remote.Stream(ctx, command, nil, &out); err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -66,7 +67,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 		if err := unlessAbsent(err); err != nil {
 			return nil, "", h.At(err)
 		}
-		others, err := h.Conn.Output(ctx, "find /etc/keepalived -type f -name '*.conf' -exec cat {} + 2>/dev/null || true", nil)
+		read := shell.Script("find /etc/keepalived -type f -name '*.conf' -exec cat {} + 2>/dev/null || true")
+		others, err := h.Conn.Output(ctx, read, nil)
 		if err != nil {
 			return nil, "", h.At(err)
 		}
@@ -98,7 +100,7 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 		if h.Facts.InitSystem != "systemd" {
 			return errors.New("assigning a virtual address needs systemd: assign it by other means")
 		}
-		found, err := h.Conn.Output(ctx, "command -v keepalived || true", nil)
+		found, err := h.Conn.Output(ctx, shell.Script("command -v keepalived || true"), nil)
 		if h.needsKeepalived = found == ""; err != nil || !h.needsKeepalived {
 			return err
 		}
@@ -115,7 +117,8 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 // CheckUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask for its hardware
 // address.
 func CheckUnused(ctx context.Context, from machine.Conn, address netip.Addr, port int) error {
-	if _, err := from.Output(ctx, "ip neigh flush to "+address.String(), nil); err != nil { // forget an old answer
+	// Forget an old answer.
+	if _, err := from.Output(ctx, shell.Format("ip neigh flush to %s", address), nil); err != nil {
 		return err
 	}
 	trying, cancel := context.WithTimeout(ctx, machine.DialTimeout)
@@ -123,7 +126,7 @@ func CheckUnused(ctx context.Context, from machine.Conn, address netip.Addr, por
 	if conn, err := from.DialContext(trying, "tcp", net.JoinHostPort(address.String(), strconv.Itoa(port))); err == nil {
 		_ = conn.Close()
 	}
-	neighbor, err := from.Output(ctx, "ip neigh show to "+address.String(), nil)
+	neighbor, err := from.Output(ctx, shell.Format("ip neigh show to %s", address), nil)
 	if err != nil {
 		return err
 	}
@@ -208,20 +211,20 @@ func (lb *LoadBalancer) testVRRP(ctx context.Context, plan []assignment) error {
 	defer cancel()
 	return errors.Join(err, host.Each(undoing, plan, lb.Parallel, func(ctx context.Context, a assignment) error {
 		if a.isNew() {
-			return a.host.At(a.host.Conn.Script(ctx, keepalived.Remove))
+			return a.host.At(a.host.Conn.Script(ctx, keepalived.Remove()))
 		}
 		return a.host.At(a.host.configureKeepalived(ctx, a.before))
 	}))
 }
 
 func (h *HAProxyMachine) configureKeepalived(ctx context.Context, text []byte) error {
-	if _, err := h.Conn.Output(ctx, "mkdir -p -m 0755 /etc/kubectl-ha", nil); err != nil {
+	if _, err := h.Conn.Output(ctx, shell.Script("mkdir -p -m 0755 /etc/kubectl-ha"), nil); err != nil {
 		return err
 	}
 	if err := h.Conn.WriteFile(ctx, keepalived.IncludedPath, text, 0o644); err != nil {
 		return err
 	}
-	return h.Conn.Script(ctx, keepalived.Apply)
+	return h.Conn.Script(ctx, keepalived.Apply())
 }
 
 // A host takes over after 0.6 s without VRRP packets. So if one host has had the address for settleTime, the others receive its packets.
@@ -282,6 +285,6 @@ func (lb *LoadBalancer) isStandby(ctx context.Context, h *HAProxyMachine) bool {
 }
 
 func (h *HAProxyMachine) hasAddress(ctx context.Context, address string) bool {
-	found, err := h.Conn.Output(ctx, "ip -o addr show to "+address, nil)
+	found, err := h.Conn.Output(ctx, shell.Format("ip -o addr show to %s", address), nil)
 	return err == nil && found != ""
 }

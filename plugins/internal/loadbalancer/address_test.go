@@ -96,8 +96,8 @@ func TestVRRPIsTestedFirst(t *testing.T) {
 	}
 	for _, address := range []string{"10.10.4.10", "10.10.4.11"} {
 		h := w.Hosts[address]
-		if strings.Contains(h.Files[keepalived.IncludedPath], "10.10.4.100") || !strings.HasSuffix(h.Did(), strings.TrimSuffix(keepalived.Remove, "\n")) &&
-			!strings.HasSuffix(h.Did(), keepalived.Remove) {
+		if strings.Contains(h.Files[keepalived.IncludedPath], "10.10.4.100") || !strings.HasSuffix(h.Did(), strings.TrimSuffix(keepalived.Remove().String(), "\n")) &&
+			!strings.HasSuffix(h.Did(), keepalived.Remove().String()) {
 			t.Errorf("%s: %s", address, h.Did())
 		}
 	}

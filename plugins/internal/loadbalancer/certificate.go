@@ -9,6 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
@@ -100,7 +101,7 @@ func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
 }
 
 func (h *HAProxyMachine) writeCertificate(ctx context.Context, ca, client []byte) error {
-	if _, err := h.Conn.Output(ctx, "mkdir -p -m 0755 /etc/kubectl-ha", nil); err != nil {
+	if _, err := h.Conn.Output(ctx, shell.Script("mkdir -p -m 0755 /etc/kubectl-ha"), nil); err != nil {
 		return err
 	}
 	if err := h.Conn.WriteFile(ctx, haproxy.DefaultClientFile, client, 0o600); err != nil {

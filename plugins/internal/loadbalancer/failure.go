@@ -11,6 +11,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -108,6 +109,6 @@ func (lb *LoadBalancer) Ping(ctx context.Context) error {
 }
 
 func (h *HAProxyMachine) ping(ctx context.Context) error {
-	_, err := h.Conn.Output(ctx, "true", nil)
+	_, err := h.Conn.Output(ctx, shell.Script("true"), nil)
 	return err
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
@@ -88,8 +89,8 @@ func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine) error {
 // permission is something that SELinux or firewalld has to allow.
 type permission struct {
 	title string
-	check string // succeeds if it's already allowed
-	allow string // also takes effect after a reboot
+	check shell.Command // succeeds if it's already allowed
+	allow shell.Command // also takes effect after a reboot
 }
 
 // permissions returns the permissions that a load balancer host needs. Without SELinux and firewalld, there are none.
@@ -98,17 +99,17 @@ func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []p
 	if facts.SELinux == "enforcing" || facts.SELinux == "permissive" {
 		list = append(list, permission{
 			title: "SELinux: haproxy_connect_any",
-			check: "getsebool haproxy_connect_any | grep -q 'on$'",
-			allow: "setsebool -P haproxy_connect_any=1",
+			check: shell.Script("getsebool haproxy_connect_any | grep -q 'on$'"),
+			allow: shell.Script("setsebool -P haproxy_connect_any=1"),
 		})
 	}
 	if facts.Firewalld {
 		for _, port := range ports.List() {
 			list = append(list, permission{
 				title: fmt.Sprintf("firewalld: port %d", port),
-				check: fmt.Sprintf("firewall-cmd -q --query-port=%[1]d/tcp && firewall-cmd -q --permanent --query-port=%[1]d/tcp",
+				check: shell.Format("firewall-cmd -q --query-port=%[1]s/tcp && firewall-cmd -q --permanent --query-port=%[1]s/tcp",
 					port),
-				allow: fmt.Sprintf("firewall-cmd -q --add-port=%[1]d/tcp && firewall-cmd -q --permanent --add-port=%[1]d/tcp",
+				allow: shell.Format("firewall-cmd -q --add-port=%[1]s/tcp && firewall-cmd -q --permanent --add-port=%[1]s/tcp",
 					port),
 			})
 		}
@@ -116,8 +117,8 @@ func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []p
 	if facts.Firewalld && virtualAddress {
 		list = append(list, permission{
 			title: "firewalld: VRRP",
-			check: "firewall-cmd -q --query-protocol=vrrp && firewall-cmd -q --permanent --query-protocol=vrrp",
-			allow: "firewall-cmd -q --add-protocol=vrrp && firewall-cmd -q --permanent --add-protocol=vrrp",
+			check: shell.Script("firewall-cmd -q --query-protocol=vrrp && firewall-cmd -q --permanent --query-protocol=vrrp"),
+			allow: shell.Script("firewall-cmd -q --add-protocol=vrrp && firewall-cmd -q --permanent --add-protocol=vrrp"),
 		})
 	}
 	return list

@@ -101,7 +101,7 @@ func TestPermissions(t *testing.T) {
 		var titles []string
 		for _, o := range permissions(&c.facts, ports, true) {
 			titles = append(titles, o.title)
-			if o.check == "" || o.allow == "" {
+			if o.check.String() == "" || o.allow.String() == "" {
 				t.Errorf("%s: %+v", name, o)
 			}
 		}
@@ -117,7 +117,7 @@ func TestAllowHAProxyOnlyAllowsWhatIsMissing(t *testing.T) {
 	lb.State.Firewalld = true
 	for _, o := range permissions(&lb.State, w.File.LoadBalancer.Ports, false) {
 		if strings.Contains(o.title, "8132") {
-			lb.Fail["run "+o.check] = machinetest.ErrBroken
+			lb.Fail["run "+o.check.String()] = machinetest.ErrBroken
 		}
 	}
 	s := AllowHAProxy("", balanced(t, w))

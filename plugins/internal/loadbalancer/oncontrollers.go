@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -159,8 +160,9 @@ func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address 
 	if err != nil {
 		return false, err
 	}
-	text, err := m.Conn.Output(ctx, "if systemctl -q is-active keepalived || systemctl -q is-enabled keepalived; then "+
-		"find /etc/keepalived -type f -name '*.conf' -exec cat {} +; fi 2>/dev/null || true", nil)
+	read := shell.Script("if systemctl -q is-active keepalived || systemctl -q is-enabled keepalived; then " +
+		"find /etc/keepalived -type f -name '*.conf' -exec cat {} +; fi 2>/dev/null || true")
+	text, err := m.Conn.Output(ctx, read, nil)
 	return slices.ContainsFunc(found, func(a netip.Addr) bool { return keepalived.Assigns([]byte(text), a) }), err
 }
 
@@ -187,8 +189,8 @@ func dropAddress(cp *controlplane.ControlPlane, t Target) step.Step {
 			found, err := machine.Resolve(ctx, m.Conn, lb.Address)
 			for _, address := range found {
 				if err == nil && !isOwn(m, address) {
-					_, err = m.Conn.Output(ctx, "ip -o addr show to "+address.String()+
-						" | while read -r _ device _ address _; do ip addr del \"$address\" dev \"$device\"; done", nil)
+					_, err = m.Conn.Output(ctx, shell.Format("ip -o addr show to %s"+
+						" | while read -r _ device _ address _; do ip addr del \"$address\" dev \"$device\"; done", address), nil)
 				}
 			}
 			return m.At(err)

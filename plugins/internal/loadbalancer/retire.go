@@ -56,7 +56,7 @@ func Retire(title string, former func(context.Context) (*LoadBalancer, error)) s
 					"systemctl disable --now keepalived", h.Problem))
 			}
 			for _, h := range hosts {
-				if err := h.Conn.Script(ctx, keepalived.Remove); err != nil {
+				if err := h.Conn.Script(ctx, keepalived.Remove()); err != nil {
 					return h.At(err)
 				}
 				lb.Report.Host(h.Conn.Name()).Done("no longer uses the virtual address")

@@ -74,7 +74,7 @@ func (m *Machine) fileStates(ctx context.Context, paths ...string) ([]fileState,
 	if len(paths) == 0 {
 		return nil, nil
 	}
-	out, err := m.Conn.Output(ctx, fmt.Sprintf("n=%d\nset -- %s\n%s", sampleSize, shell.Join(paths), fingerprintScript), nil)
+	out, err := m.Conn.Output(ctx, shell.Script(fingerprintScript, paths...).With("n", sampleSize), nil)
 	states := make([]fileState, len(paths))
 	for i := 0; i < len(states) && err == nil; i++ {
 		s := &states[i]

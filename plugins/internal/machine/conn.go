@@ -10,6 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
@@ -18,8 +19,8 @@ type Conn interface {
 	haproxy.Conn
 	Name() string
 	Facts(ctx context.Context) (*host.Facts, error)
-	Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error
-	Script(ctx context.Context, script string) error
+	Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error
+	Script(ctx context.Context, script shell.Command) error
 	Upload(ctx context.Context, src io.Reader, size int64, sha256hex, path string, mode fs.FileMode,
 		progress func(done int64)) (skipped bool, err error)
 	PackageAvailable(ctx context.Context, name string) (bool, error)

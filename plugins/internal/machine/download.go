@@ -167,32 +167,32 @@ func localPath(address string) (string, bool) {
 //
 // curl and wget read URLs from standard input, because URLs can contain passwords, and ps shows arguments. BusyBox's wget can't
 // do that, so it only gets URLs without secrets.
-func downloadCommand(d download, to, mode string) string {
-	part := shell.Quote(to + ".part")
-	sums := shell.Quote(to + ".part.sums")
-	fetch := func(url, to string) string {
-		if file, found := localPath(url); found { // wget can't read it
-			return "cat " + shell.Quote(file) + " >" + to
-		}
-		otherwise := "wget -qO " + to + " " + shell.Quote(url)
-		if withoutSecrets(url) != url {
-			otherwise = "{ echo 'the URL may contain a password, which this version of wget would expose in the process list: " +
-				"install curl' >&2; false; }"
-		}
-		setting := `url = "` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(url) + `"`
-		return "{ if command -v curl >/dev/null; then printf " +
-			"'%s\\n' " + shell.Quote(setting) + " | curl -fsSL -o " + to + " -K -; else " +
-			"case $(wget --help 2>&1) in *--input-file*) printf '%s\\n' " + shell.Quote(url) + " | wget -qO " + to + " -i -;; " +
-			"*) " + otherwise + ";; esac; fi; }"
-	}
-	commands := []string{"umask 077", fetch(d.url, part)}
+func downloadCommand(d download, to, mode string) shell.Command {
+	part, sums := to+".part", to+".part.sums"
+	commands := []shell.Command{shell.Script("umask 077"), fetchCommand(d.url, part)}
 	if d.sums != "" {
-		commands = append(commands, fetch(d.sums, sums),
-			"got=$(sha256sum "+part+" | cut -d' ' -f1)",
-			"want=$(awk -v name="+shell.Quote(d.name)+` '$2 == name || $2 == "*" name { print $1 }' `+sums+")",
-			`{ [ "$got" = "$want" ] || { echo "its SHA-256 is $got, not ${want:-listed}" >&2; false; }; }`)
+		commands = append(commands, fetchCommand(d.sums, sums),
+			shell.Format("got=$(sha256sum %s | cut -d' ' -f1)", part),
+			shell.Format(`want=$(awk -v name=%s '$2 == name || $2 == "*" name { print $1 }' %s)`, d.name, sums),
+			shell.Script(`{ [ "$got" = "$want" ] || { echo "its SHA-256 is $got, not ${want:-listed}" >&2; false; }; }`))
 	}
-	commands = append(commands, "chmod "+mode+" "+part, "mv -f "+part+" "+shell.Quote(to))
+	commands = append(commands, shell.Exec("chmod", mode, part), shell.Exec("mv", "-f", part, to))
 	// Return the exit status of the first command that failed, not that of rm.
-	return "{ " + strings.Join(commands, " && ") + "; }; status=$?; rm -f " + part + " " + sums + "; exit $status"
+	return shell.Format("{ %s; }; status=$?; rm -f %s %s; exit $status", shell.And(commands...), part, sums)
+}
+
+// fetchCommand returns a command that writes the content of a URL to a file.
+func fetchCommand(url, to string) shell.Command {
+	if file, found := localPath(url); found { // wget can't read it
+		return shell.Format("cat %s >%s", file, to)
+	}
+	otherwise := shell.Exec("wget", "-qO", to, url)
+	if withoutSecrets(url) != url {
+		otherwise = shell.Script("{ echo 'the URL may contain a password, which this version of wget would expose in " +
+			"the process list: install curl' >&2; false; }")
+	}
+	setting := `url = "` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(url) + `"`
+	return shell.Format(`{ if command -v curl >/dev/null; then printf '%%s\n' %[1]s | curl -fsSL -o %[2]s -K -; else `+
+		`case $(wget --help 2>&1) in *--input-file*) printf '%%s\n' %[3]s | wget -qO %[2]s -i -;; *) %[4]s;; esac; fi; }`,
+		setting, to, url, otherwise)
 }

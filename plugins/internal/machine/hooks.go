@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
@@ -58,7 +59,7 @@ func (m *Machine) runHooks(ctx context.Context, line *report.HostLine, stage str
 	if err := m.RunCommands(ctx, line, "apply."+stage, m.hooks(stage)); err != nil || stage != "after" {
 		return err
 	}
-	_, err := m.Conn.Output(ctx, "rm -f "+pendingHooks, nil)
+	_, err := m.Conn.Output(ctx, shell.Script("rm -f "+pendingHooks), nil)
 	return err
 }
 
@@ -66,7 +67,7 @@ func (m *Machine) runHooks(ctx context.Context, line *report.HostLine, stage str
 func (m *Machine) RunCommands(ctx context.Context, line *report.HostLine, hook string, commands []string) error {
 	for i, command := range commands {
 		line.Update(fmt.Sprintf("hook %d of %d", i+1, len(commands)))
-		if err := m.Conn.Script(ctx, command); err != nil {
+		if err := m.Conn.Script(ctx, shell.Trusted(command)); err != nil { //nolint:forbidigo // the user's own command
 			return m.At(fmt.Errorf("hook %s[%d]: %w", hook, i, err))
 		}
 	}

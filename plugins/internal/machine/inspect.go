@@ -53,7 +53,7 @@ func (m *Machine) findBinary(ctx context.Context) error {
 	if file == "" || file == m.Facts.K0sPath || m.Installed() {
 		return nil
 	}
-	version, err := m.Conn.Output(ctx, "[ ! -x "+shell.Quote(file)+" ] || "+shell.Quote(file)+" version", nil)
+	version, err := m.Conn.Output(ctx, shell.Format("[ ! -x %[1]s ] || %[1]s version", file), nil)
 	if err != nil {
 		return fmt.Errorf("getting the version of %s: %w", file, err)
 	}

@@ -230,7 +230,7 @@ func Resolve(ctx context.Context, on Conn, name string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(name); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil
 	}
-	out, err := on.Output(ctx, "getent ahosts "+shell.Word(name), nil)
+	out, err := on.Output(ctx, shell.Exec("getent", "ahosts", name), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -68,10 +68,9 @@ func CheckFiles(hosts []*Machine) []error {
 
 func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 	if m.rename() {
-		name := shell.Quote(m.Entry.Hostname)
 		// hostnamectl needs systemd. Without it, set the name in the file and in the kernel.
-		command := "hostnamectl set-hostname " + name + " 2>/dev/null || { echo " + name + " >/etc/hostname && " +
-			"hostname " + name + "; }"
+		command := shell.Format("hostnamectl set-hostname %[1]s 2>/dev/null || "+
+			"{ echo %[1]s >/etc/hostname && hostname %[1]s; }", m.Entry.Hostname)
 		if _, err := m.Conn.Output(ctx, command, nil); err != nil {
 			return fmt.Errorf("setting the hostname: %w", err)
 		}
@@ -154,8 +153,8 @@ func (m *Machine) makeDir(ctx context.Context, f *config.UploadFile, file string
 	if mode == "" {
 		mode = "0755"
 	}
-	dir := shell.Quote(path.Dir(file))
-	if _, err := m.Conn.Output(ctx, "[ -d "+dir+" ] || mkdir -p -m "+mode+" "+dir, nil); err != nil {
+	command := shell.Format("[ -d %[1]s ] || mkdir -p -m %[2]s %[1]s", path.Dir(file), mode)
+	if _, err := m.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("copying file %s: %w", file, err)
 	}
 	return nil
@@ -167,9 +166,9 @@ func (m *Machine) own(ctx context.Context, f *config.UploadFile, to string, mode
 	if perm == "" {
 		perm = octal(mode)
 	}
-	command := "chmod " + shell.Quote(perm) + " " + shell.Quote(to)
+	command := shell.Exec("chmod", perm, to)
 	if f.User != "" || f.Group != "" {
-		command += " && chown " + shell.Quote(f.User+":"+f.Group) + " " + shell.Quote(to)
+		command = shell.And(command, shell.Exec("chown", f.User+":"+f.Group, to))
 	}
 	if _, err := m.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("copying file %s: %w", to, err)

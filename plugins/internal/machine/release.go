@@ -181,11 +181,11 @@ func (r *Release) findInstallPaths(ctx context.Context) []error {
 			paths = []string{m.Entry.K0sInstallPath}
 		}
 		// If a folder doesn't exist yet, it's created in the first one above it that does.
-		out, err := m.Conn.Output(ctx, "for file in "+shell.Join(paths)+`; do
-	folder=${file%/*}
-	until [ -e "${folder:-/}" ]; do folder=${folder%/*}; done
+		out, err := m.Conn.Output(ctx, shell.Format(`for file in %s; do
+	folder=${file%%/*}
+	until [ -e "${folder:-/}" ]; do folder=${folder%%/*}; done
 	if [ -w "${folder:-/}" ]; then echo "$file"; break; fi
-done`, nil)
+done`, paths), nil)
 		if err != nil {
 			return fmt.Errorf("looking for a place for k0s: %w", err)
 		}
@@ -241,7 +241,7 @@ func (r *Release) detail(context.Context) ([]string, error) {
 // install installs k0s on all new hosts that need it. It returns an error if the new hosts don't have the same version afterwards.
 func (r *Release) install(ctx context.Context, s *Settings) error {
 	err := s.EachHost(ctx, r.lacking(), func(ctx context.Context, m *Machine) error {
-		if _, err := m.Conn.Output(ctx, "mkdir -p "+shell.Quote(path.Dir(m.installPath)), nil); err != nil {
+		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(m.installPath)), nil); err != nil {
 			return fmt.Errorf("installing k0s: %w", err)
 		}
 		if err := r.fetch(ctx, s, m, m.installPath); err != nil {
@@ -293,8 +293,7 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 // executable returns the host's k0s binary with its size and SHA-256.
 func (m *Machine) executable(ctx context.Context) (File, error) {
 	f := File{Path: m.Facts.K0sPath, on: m.Conn}
-	file := shell.Quote(f.Path)
-	out, err := m.Conn.Output(ctx, "wc -c <"+file+" && sha256sum <"+file, nil)
+	out, err := m.Conn.Output(ctx, shell.Format("wc -c <%[1]s && sha256sum <%[1]s", f.Path), nil)
 	if err == nil {
 		_, err = fmt.Sscan(out, &f.Size, &f.SHA256)
 	}

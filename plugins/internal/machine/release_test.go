@@ -213,7 +213,7 @@ func TestDownloadCommand(t *testing.T) {
 			t.Run(program+", "+title, func(t *testing.T) {
 				dir := t.TempDir()
 				to := filepath.Join(dir, "it's k0s")
-				command := exec.Command("/bin/sh", "-c", downloadCommand(c.download, to, "0755"))
+				command := exec.Command("/bin/sh", "-c", downloadCommand(c.download, to, "0755").String())
 				command.Env = []string{"PATH=" + path}
 				out, err := command.CombinedOutput()
 				if (err == nil) != c.ok || !strings.Contains(string(out), c.says) {

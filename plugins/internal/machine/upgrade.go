@@ -48,7 +48,7 @@ func (m *Machine) NewBinary() string { return m.K0s.Binary + ".new" }
 // Stage copies the new k0s binary to a running host, next to the old one. It returns the version of the new binary.
 func (r *Release) Stage(ctx context.Context, s *Settings, m *Machine) (k0s.Version, error) {
 	if r.originOf(m) == originHost { // someone has already replaced it
-		if _, err := m.Conn.Output(ctx, "cp -p "+shell.Join([]string{m.K0s.Binary, m.NewBinary()}), nil); err != nil {
+		if _, err := m.Conn.Output(ctx, shell.Exec("cp", "-p", m.K0s.Binary, m.NewBinary()), nil); err != nil {
 			return k0s.Version{}, err
 		}
 	} else if err := r.fetch(ctx, s, m, m.NewBinary()); err != nil {
@@ -67,7 +67,7 @@ func (r *Release) Stage(ctx context.Context, s *Settings, m *Machine) (k0s.Versi
 
 // UseNewBinary replaces the host's k0s binary. k0s uses it after its next start.
 func (m *Machine) UseNewBinary(ctx context.Context) error {
-	if _, err := m.Conn.Output(ctx, "mv -f "+shell.Join([]string{m.NewBinary(), m.K0s.Binary}), nil); err != nil {
+	if _, err := m.Conn.Output(ctx, shell.Exec("mv", "-f", m.NewBinary(), m.K0s.Binary), nil); err != nil {
 		return fmt.Errorf("replacing the k0s binary: %w", err)
 	}
 	return nil

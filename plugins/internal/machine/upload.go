@@ -53,7 +53,7 @@ type remoteFile struct {
 func openRemote(ctx context.Context, conn Conn, path string) remoteFile {
 	ctx, stop := context.WithCancel(ctx)
 	read, write := io.Pipe()
-	go func() { write.CloseWithError(conn.Stream(ctx, "cat -- "+shell.Quote(path), nil, write)) }()
+	go func() { write.CloseWithError(conn.Stream(ctx, shell.Exec("cat", "--", path), nil, write)) }()
 	return remoteFile{read, stop}
 }
 
@@ -76,7 +76,7 @@ func (s *Settings) Upload(ctx context.Context, conn Conn, name string, f File, t
 
 // Digest returns the SHA-256 of a file on a host in hexadecimal, or an empty string if the file doesn't exist.
 func Digest(ctx context.Context, conn Conn, file string) (string, error) {
-	out, err := conn.Output(ctx, "[ ! -f "+shell.Quote(file)+" ] || sha256sum <"+shell.Quote(file), nil)
+	out, err := conn.Output(ctx, shell.Format("[ ! -f %[1]s ] || sha256sum <%[1]s", file), nil)
 	if err != nil {
 		return "", fmt.Errorf("looking at %s: %w", file, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -235,7 +236,7 @@ func (r route) check(ctx context.Context) error {
 		return nil
 	}
 	for _, h := range []machine.Conn{r.from, cmp.Or(r.target, r.from)} { // either may have failed since the inspection
-		if _, err := h.Output(ctx, "true", nil); errors.Is(err, host.ErrDisconnected) {
+		if _, err := h.Output(ctx, shell.Script("true"), nil); errors.Is(err, host.ErrDisconnected) {
 			return fmt.Errorf("%s: %w", h.Name(), host.ErrDisconnected)
 		}
 	}

@@ -51,11 +51,11 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 	}
 	a := &access{user: user, address: netip.AddrPortFrom(address.Unmap(), uint16(sshPort(h)))}
 	if a.user == "" {
-		if a.user, err = h.Conn.Output(ctx, `echo "${SUDO_USER:-root}"`, nil); err != nil {
+		if a.user, err = h.Conn.Output(ctx, shell.Script(`echo "${SUDO_USER:-root}"`), nil); err != nil {
 			return nil, err
 		}
 	}
-	home, err := h.Conn.Output(ctx, "eval echo "+shell.Quote("~"+a.user), nil)
+	home, err := h.Conn.Output(ctx, shell.Format("getent passwd %s | cut -d: -f6", a.user), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -64,8 +64,7 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 	}
 	a.file = path.Join(home, ".ssh/authorized_keys")
 	// Output removes the last newline. That's the one from echo, so the file's own newline stays.
-	keys, err := h.Conn.Output(ctx, a.asUser(fmt.Sprintf("{ [ ! -e %[1]s ] || cat -- %[1]s; } && echo", shell.Quote(a.file))),
-		nil)
+	keys, err := h.Conn.Output(ctx, a.asUser(shell.Format("{ [ ! -e %[1]s ] || cat -- %[1]s; } && echo", a.file)), nil)
 	if err != nil {
 		return nil, fmt.Errorf("reading %s as %s: %w", a.file, a.user, err)
 	}
@@ -73,7 +72,7 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 	if a.sudoers, err = h.Conn.ReadFile(ctx, sudoersPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	text, err := h.Conn.Output(ctx, "cat /etc/ssh/ssh_host_*_key.pub", nil)
+	text, err := h.Conn.Output(ctx, shell.Script("cat /etc/ssh/ssh_host_*_key.pub"), nil)
 	if err != nil {
 		return nil, fmt.Errorf("reading its host keys: %w", err)
 	}
@@ -103,11 +102,11 @@ func sshPort(h *loadbalancer.HAProxyMachine) int {
 
 // asUser returns a command that runs the script as the user. As root, it would follow symbolic links, with which the user could
 // read or change other files.
-func (a *access) asUser(script string) string {
+func (a *access) asUser(script shell.Command) shell.Command {
 	if a.user == "root" {
-		return "sh -c " + shell.Quote(script)
+		return shell.Exec("sh", "-c", script.String())
 	}
-	return fmt.Sprintf("su -s /bin/sh -c %s %s", shell.Quote(script), shell.Quote(a.user))
+	return shell.Exec("su", "-s", "/bin/sh", "-c", script.String(), a.user)
 }
 
 // target returns the load balancer in the format of the syncer's flag --load-balancers.
@@ -226,7 +225,7 @@ mv -f -- "$part" "$file"
 func (a *access) grant(ctx context.Context, h *loadbalancer.HAProxyMachine, key ssh.PublicKey) error {
 	if rule := a.sudoersRule(); rule != nil && !bytes.HasSuffix(a.sudoers, rule) {
 		write := func(text []byte) error {
-			_, err := h.Conn.Output(ctx, "file="+sudoersPath+"\n"+sudoersScript, bytes.NewReader(text))
+			_, err := h.Conn.Output(ctx, shell.Script(sudoersScript).With("file", sudoersPath), bytes.NewReader(text))
 			return err
 		}
 		err := write(append([]byte(quietSudo), rule...))
@@ -246,7 +245,7 @@ func (a *access) grant(ctx context.Context, h *loadbalancer.HAProxyMachine, key 
 		sum := sha256.Sum256(a.keys)
 		old = hex.EncodeToString(sum[:])
 	}
-	script := fmt.Sprintf("file=%s\nold=%s\nsize=%d\n", shell.Quote(a.file), old, len(after)) + authorizeScript
+	script := shell.Script(authorizeScript).With("file", a.file).With("old", old).With("size", len(after))
 	if _, err := h.Conn.Output(ctx, a.asUser(script), bytes.NewReader(after)); err != nil {
 		return fmt.Errorf("writing %s: %w", a.file, err)
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -98,7 +99,8 @@ func (s *Installation) installHelper(ctx context.Context, h *loadbalancer.HAProx
 	if err != nil || len(c.lines) == 0 {
 		return err
 	}
-	_, err = h.Conn.Output(ctx, "mkdir -p -m 0755 "+path.Dir(helperPath)+" "+path.Dir(lbhelper.DefaultPolicyPath), nil)
+	makeDirs := shell.Exec("mkdir", "-p", "-m", "0755", path.Dir(helperPath), path.Dir(lbhelper.DefaultPolicyPath))
+	_, err = h.Conn.Output(ctx, makeDirs, nil)
 	if err == nil && c.upload != nil {
 		_, err = s.lb.Upload(ctx, h.Conn, h.Conn.Name(), *c.upload, helperPath, 0o755)
 	}
@@ -106,7 +108,7 @@ func (s *Installation) installHelper(ctx context.Context, h *loadbalancer.HAProx
 		err = h.WritePolicy(ctx, c.policy)
 	}
 	if err == nil {
-		_, err = h.Conn.Output(ctx, helperPath+" -check", nil)
+		_, err = h.Conn.Output(ctx, shell.Exec(helperPath, "-check"), nil)
 	}
 	if err != nil {
 		return fmt.Errorf("installing ha-lb-helper: %w", err)

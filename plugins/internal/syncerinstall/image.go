@@ -86,14 +86,14 @@ func imagePath(m *machine.Machine) string {
 // do that within seconds, but pods that start earlier would use the previous image.
 func importImage(ctx context.Context, m *machine.Machine, upload func(to string) error) error {
 	to := imagePath(m)
-	if _, err := m.Conn.Output(ctx, "mkdir -p "+shell.Quote(path.Dir(to)), nil); err != nil {
+	if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(to)), nil); err != nil {
 		return err
 	}
 	if err := upload(to); err != nil {
 		return err
 	}
-	_, err := m.Conn.Output(ctx, fmt.Sprintf("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io images import %s",
-		cmp.Or(m.K0s.Binary, k0s.DefaultBinary), shell.Quote(to)), nil)
+	_, err := m.Conn.Output(ctx, shell.Format("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io images import %s",
+		cmp.Or(m.K0s.Binary, k0s.DefaultBinary), to), nil)
 	if err != nil {
 		return fmt.Errorf("importing the syncer's image: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -97,7 +98,8 @@ func (h *Conn) Facts(context.Context) (*host.Facts, error) {
 }
 
 // Output runs a command.
-func (h *Conn) Output(ctx context.Context, command string, _ io.Reader) (string, error) {
+func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (string, error) {
+	command := script.String()
 	if file, looks := strings.CutPrefix(command, "if [ -e "); looks {
 		file, _, _ = strings.Cut(file, " ]")
 		if h.Has(file) {
@@ -105,12 +107,11 @@ func (h *Conn) Output(ctx context.Context, command string, _ io.Reader) (string,
 		}
 		return "no", nil
 	}
-	if rest, looks := strings.CutPrefix(command, "readlink -f -- '"); looks {
-		file, _, _ := strings.Cut(rest, "'")
-		return file, nil
+	if strings.Contains(command, `readlink -f -- "$1" || echo`) {
+		return strings.Fields(command)[2], nil
 	}
-	if rest, looks := strings.CutPrefix(command, "[ ! -f '"); looks {
-		file, _, _ := strings.Cut(rest, "'")
+	if rest, looks := strings.CutPrefix(command, "[ ! -f "); looks {
+		file, _, _ := strings.Cut(rest, " ]")
 		if content, err := h.ReadFile(ctx, file); err == nil {
 			return fmt.Sprintf("%x  -", sha256.Sum256(content)), nil
 		}
@@ -159,11 +160,11 @@ func (h *Conn) WriteFile(_ context.Context, path string, data []byte, mode fs.Fi
 }
 
 // Script logs a script.
-func (h *Conn) Script(_ context.Context, script string) error { return h.Log("run %s", script) }
+func (h *Conn) Script(_ context.Context, script shell.Command) error { return h.Log("run %s", script) }
 
 // Stream streams a file, or the output of another command.
-func (h *Conn) Stream(ctx context.Context, command string, stdin io.Reader, stdout io.Writer) error {
-	file, reads := strings.CutPrefix(command, "cat -- ")
+func (h *Conn) Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
+	file, reads := strings.CutPrefix(command.String(), "cat -- ")
 	if !reads {
 		out, err := h.Output(ctx, command, stdin)
 		if stdout != nil && err == nil {

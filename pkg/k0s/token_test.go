@@ -117,8 +117,8 @@ func TestTokenIsNeverInCommandLine(t *testing.T) {
 	encoded := packed(t, joinKubeconfig("abc123."+bearerSecret))
 	const (
 		create = `token=$(/usr/local/bin/k0s token create --role controller --expiry 15m0s --data-dir /data) && umask 077 && ` +
-			`echo "$token" >>'/data/kubectl-ha.tokens' && echo "$token"`
-		forget     = "rm -f '/data/kubectl-ha.tokens'"
+			`echo "$token" >>/data/kubectl-ha.tokens && echo "$token"`
+		forget     = "rm -f /data/kubectl-ha.tokens"
 		invalidate = "/usr/local/bin/k0s token invalidate abc123 --data-dir /data"
 		makeDir    = "mkdir -p /etc/k0s"
 	)

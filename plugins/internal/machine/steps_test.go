@@ -60,18 +60,18 @@ func TestPrepare(t *testing.T) {
 		t.Errorf("secret files were created with the wrong mode: %v", h.Modes)
 	}
 	did := `run hostnamectl set-hostname 'CP-1' 2>/dev/null || { echo 'CP-1' >/etc/hostname && hostname 'CP-1'; }
-run [ -d '/etc' ] || mkdir -p -m 0755 '/etc'
+run [ -d /etc ] || mkdir -p -m 0755 /etc
 write /etc/motd
-run chmod '0600' '/etc/motd' && chown 'root:adm' '/etc/motd'
-run [ -d '/var/lib/k0s/images' ] || mkdir -p -m 0750 '/var/lib/k0s/images'
+run chmod 0600 /etc/motd && chown root:adm /etc/motd
+run [ -d /var/lib/k0s/images ] || mkdir -p -m 0750 /var/lib/k0s/images
 upload /var/lib/k0s/images/a.tar
-run chmod '0640' '/var/lib/k0s/images/a.tar'
-run [ -d '/root' ] || mkdir -p -m 0755 '/root'
+run chmod 0640 /var/lib/k0s/images/a.tar
+run [ -d /root ] || mkdir -p -m 0755 /root
 upload /root/secret
-run chmod '0400' '/root/secret'
-run [ -d '/root' ] || mkdir -p -m 0755 '/root'
+run chmod 0400 /root/secret
+run [ -d /root ] || mkdir -p -m 0755 /root
 DOWNLOAD
-run chmod '0700' '/root/x'`
+run chmod 0700 /root/x`
 	got := regexp.MustCompile(`(?s)run \{ umask 077.*?exit \$status`).ReplaceAllString(h.Did(), "DOWNLOAD")
 	if got != did {
 		t.Errorf("did:\n%s", got)
@@ -266,7 +266,7 @@ func TestInstallK0s(t *testing.T) {
 	if err := s.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := w.Hosts["10.10.0.2"].Did(); got != "run mkdir -p '/usr/local/bin'\nupload /usr/local/bin/k0s" {
+	if got := w.Hosts["10.10.0.2"].Did(); got != "run mkdir -p /usr/local/bin\nupload /usr/local/bin/k0s" {
 		t.Errorf("got changes %s", got)
 	}
 	if got := w.Hosts["10.10.20.2"].Did(); !strings.Contains(got, "https://github.com/k0sproject/k0s/releases/") {

@@ -111,11 +111,11 @@ func TestReadAccess(t *testing.T) {
 			switch {
 			case strings.HasPrefix(command, "echo "):
 				return user, nil
-			case strings.HasPrefix(command, "eval echo "):
+			case strings.HasPrefix(command, "getent passwd "):
 				return home, nil
 			case strings.HasPrefix(command, "cat /etc/ssh/"):
 				return keys, nil
-			case strings.HasSuffix(command, " 'ops'"), strings.HasSuffix(command, " 'sync'"):
+			case strings.HasSuffix(command, " ops"), strings.HasSuffix(command, " sync"):
 				return "what the user can read", nil
 			}
 			return "", nil

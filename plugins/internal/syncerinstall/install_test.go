@@ -126,7 +126,7 @@ func syncerWorld(t *testing.T, api *kube.Cluster) (*machinetest.World, *Installa
 		switch {
 		case strings.HasPrefix(command, "echo "):
 			return "root", nil
-		case strings.HasPrefix(command, "eval echo "):
+		case strings.HasPrefix(command, "getent passwd "):
 			return "/root", nil
 		case strings.HasPrefix(command, "cat /etc/ssh/"):
 			return hostKey, nil
@@ -247,8 +247,8 @@ func TestPodsRestartIfImageOrLoadBalancersChange(t *testing.T) {
 	if err := i.uploadImage(t.Context(), hosts[2:]); err != nil {
 		t.Fatal(err)
 	}
-	want := "run mkdir -p '/var/lib/k0s/images'\nupload /var/lib/k0s/images/ha-syncer.tar\nrun [ ! -S /run/k0s/containerd.sock ] || " +
-		"/usr/local/bin/k0s ctr --namespace k8s.io images import '/var/lib/k0s/images/ha-syncer.tar'"
+	want := "run mkdir -p /var/lib/k0s/images\nupload /var/lib/k0s/images/ha-syncer.tar\nrun [ ! -S /run/k0s/containerd.sock ] || " +
+		"/usr/local/bin/k0s ctr --namespace k8s.io images import /var/lib/k0s/images/ha-syncer.tar"
 	if got := w.Hosts["10.10.20.2"].Did(); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -54,7 +55,7 @@ func readEtcdMember(object any) (Controller, error) {
 		Leaving: member.Leaving || member.DrainedBy != "" || o.GetDeletionTimestamp() != nil,
 	}
 	// An invalid address is ignored.
-	if address, err := netip.ParseAddr(o.GetAnnotations()[AddressAnnotation]); err == nil && address.Zone() == "" {
+	if address, err := ipaddr.Parse(o.GetAnnotations()[AddressAnnotation]); err == nil {
 		c.Address = address.Unmap()
 	}
 	switch {

@@ -1,15 +1,19 @@
 package config
 
 import (
+	"errors"
+	"fmt"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // ParseConfigMap parses the cluster file in the ConfigMap kube-system/kubectl-ha. Messages refer to it by name. A user who can
 // write the ConfigMap isn't necessarily an administrator of the hosts or of this machine. So ParseConfigMap doesn't allow
-// variables, and only accepts the fields that Portable writes. It ignores host keys, flags for k0s, and local files except
-// private keys.
+// variables, and only keeps the fields that Portable writes.
 func ParseConfigMap(name string, data []byte) (*File, error) {
 	s, err := sourceOf(name)
 	if err != nil {
@@ -28,7 +32,11 @@ func ParseConfigMap(name string, data []byte) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	kept, err := Write(f.Portable(f.Cluster.Controllers(), s.Home))
+	cluster, lb := f.Portable(f.Cluster.Controllers(), s.Home)
+	if err := checkConnections(cluster, lb); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	kept, err := Write(cluster, lb)
 	if err != nil {
 		return nil, err
 	}
@@ -43,4 +51,48 @@ func (r *reader) refuseVariables(n *yaml.Node) {
 	for _, child := range n.Content {
 		r.refuseVariables(child)
 	}
+}
+
+// checkConnections returns an error unless all connections have plain addresses and user names. The user's ssh_config
+// can insert them into a command on this machine (ProxyCommand, Match exec).
+func checkConnections(cluster *Cluster, lb *LoadBalancer) error {
+	var errs []error
+	for _, h := range cluster.Hosts {
+		errs = append(errs, h.Conn.checkPlain())
+	}
+	if lb != nil {
+		for _, h := range lb.Hosts {
+			errs = append(errs, h.Conn.checkPlain())
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (c Connection) checkPlain() error {
+	user := ""
+	switch {
+	case c.SSH != nil:
+		user = c.SSH.User
+		if c.SSH.Bastion != nil {
+			if err := (Connection{SSH: c.SSH.Bastion}).checkPlain(); err != nil {
+				return err
+			}
+		}
+	case c.OpenSSH != nil:
+		user = c.OpenSSH.User
+	default:
+		return errors.New("a controller is localhost, which is another machine for each user")
+	}
+	if _, err := ipaddr.Parse(c.Address()); err != nil && !isHostName(c.Address()) {
+		return fmt.Errorf("%q isn't a valid IP address or hostname", c.Address())
+	}
+	if user != "" && !IsUserName(user) {
+		return fmt.Errorf("%q isn't a valid user name", user)
+	}
+	return nil
+}
+
+// IsUserName reports whether a text from a host or the cluster is a plain user name, optionally with a domain.
+func IsUserName(text string) bool {
+	return regexp.MustCompile(`^\w[-\w.@]*(\\\w[-\w.@]*)?$`).MatchString(text)
 }

@@ -41,7 +41,7 @@ func TestParseConfigMapIgnoresUnsafeFields(t *testing.T) {
 	}
 	first, second, balancer := f.Cluster.Hosts[0], f.Cluster.Hosts[1], f.LoadBalancer.Hosts[0]
 	if s := first.Conn.SSH; s.User != "ops" || s.Port != 2222 || s.KeyPath != filepath.Join(home, ".ssh/id") || s.Bastion.Address != "b.example" ||
-		first.PrivateAddress != "10.10.0.2" || first.DataDir != "/data/k0s" {
+		first.PrivateAddress != "10.10.0.2" || first.DataDir != "" {
 		t.Errorf("got %+v, %+v", first, s)
 	}
 	if first.Conn.SSH.HostKey != "" || first.Conn.SSH.Bastion.HostKey != "" || balancer.Conn.SSH.HostKey != "" {
@@ -107,11 +107,46 @@ func TestParseConfigMapErrors(t *testing.T) {
 		"variable in hostKey": {"hostKey: ssh-ed25519 AAAA}", `hostKey: "\x24GITHUB_TOKEN AAAA"}`, "variables don't work here"},
 		"command in user":     {"user: ops", "user: x;id", `"x;id" isn't a valid user name`},
 		"command in address":  {"address: cp2", "address: cp2|id", `"cp2|id" isn't a valid address or alias`},
+		"zone in address":     {"address: 192.0.2.1", `address: "fd00::1%x"`, "isn't a valid IP address"},
+		"command in zone":     {"address: b.example", `address: "fd00::1%x;id"`, "isn't the address of a machine"},
+		"pattern in alias":    {"address: cp2", `address: "cp*"`, "isn't a valid IP address"},
+		"pattern in user":     {"user: ops", `user: "/*"`, "isn't a valid user name"},
+		"this machine":        {"  hosts:\n", "  hosts:\n    - {role: controller, localhost: true}\n", "localhost"},
 		"invalid YAML":        {"kind: Cluster", "{", "cm:"},
 	} {
 		text := strings.Replace(configMap, c.old, c.new, 1)
 		if _, err := ParseConfigMap("cm", []byte(text)); err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), os.Getenv("GITHUB_TOKEN")) {
 			t.Errorf("%s: got %v", name, err)
 		}
+	}
+}
+
+func TestConfigMapSetsNoPathsOrSettings(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	text := strings.NewReplacer(
+		"name: prod", `name: "../x y"`,
+		"- role: controller\n", "- role: controller+worker\n      noTaints: true\n",
+		"keyPath: ~/.ssh/id", "keyPath: "+home+"/../id",
+		"  syncer:", "  configPath: /etc/shadow\n  stats: {listen: ':80'}\n  check: tls\n  syncer:",
+	).Replace(configMap)
+	f, err := ParseConfigMap("cm", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	h, lb := f.Cluster.Hosts[0], f.LoadBalancer
+	if f.Cluster.Name != "..-x-y" || h.Role != RoleController || h.NoTaints || h.Conn.SSH.KeyPath != "" {
+		t.Errorf("got %q, %+v, %+v", f.Cluster.Name, h, h.Conn.SSH)
+	}
+	if lb.ConfigPath != DefaultConfigPath || lb.Stats.Listen != DefaultStatsListen || lb.Check != CheckReadyz {
+		t.Errorf("got %+v", lb)
+	}
+}
+
+func TestVirtualAddressHasNoZone(t *testing.T) {
+	o, err := ParseObject([]byte(`spec: {network: {controlPlaneLoadBalancing: {enabled: true,
+  keepalived: {vrrpInstances: [{virtualIPs: ["fd00::1%x;id>marker"]}]}}}}`))
+	if err != nil || o.VirtualAddress() != "" {
+		t.Errorf("got %q, %v", o.VirtualAddress(), err)
 	}
 }

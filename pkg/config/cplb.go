@@ -3,6 +3,8 @@ package config
 import (
 	"slices"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // CPLB reports whether k0s's own control plane load balancing is enabled. keepalived on the controllers then assigns a virtual address.
@@ -28,6 +30,9 @@ func (o Object) VirtualAddress() string {
 	for _, instance := range o.vrrpInstances() {
 		if list := texts(instance["virtualIPs"]); len(list) > 0 {
 			address, _, _ := strings.Cut(list[0], "/")
+			if _, err := ipaddr.Parse(address); err != nil {
+				return ""
+			}
 			return canonical(address)
 		}
 	}

@@ -75,6 +75,8 @@ func (v value) loadBalancerAddress() string {
 	}
 	if err := checkHost(s); err != nil {
 		v.fail("%v", err)
+	} else if strings.Contains(s, "%") {
+		v.fail("%q has a zone: use an address that all hosts can reach", s)
 	}
 	return canonical(s)
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"bytes"
 	"fmt"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -45,18 +47,17 @@ func quotedFlags(flags []string) []string {
 	return quoted
 }
 
-// Portable returns the parts of a file that also work on other machines: the given controllers and the load balancer, without
-// secrets and without paths on the user's machine. If k0s balances the load itself, it returns the virtual address instead. Only a
-// key in the home directory keeps its path, with "~", because other users may have theirs in the same place. Portable doesn't
-// return host keys and flags for k0s. The result is stored in a ConfigMap, and a user who can write that must not control them (see
-// ParseConfigMap).
+// Portable returns what other machines need to reach the given controllers and the load balancer. If k0s balances the
+// load itself, it returns the virtual address instead. Only a key in the home directory keeps its path, with "~",
+// because other users may have theirs in the same place.
+//
+// The result is stored in a ConfigMap, and a user who can write that must not control the hosts (see ParseConfigMap).
+// So it has no secrets, host keys, roles, paths on the hosts or settings of HAProxy. Commands read those on the hosts.
 func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadBalancer) {
-	c := &Cluster{Name: f.Cluster.Name, K0s: K0s{Config: f.Cluster.K0s.Config.ports()}}
+	c := &Cluster{Name: portableName(f.Cluster.Name), K0s: K0s{Config: f.Cluster.K0s.Config.ports()}}
 	for _, h := range controllers {
-		c.Hosts = append(c.Hosts, &HostEntry{
-			Conn: h.Conn.portable(h.Address(), home), Role: h.Role, NoTaints: h.NoTaints, PrivateAddress: h.PrivateAddress,
-			DataDir: h.DataDir,
-		})
+		conn := h.Conn.portable(h.Address(), home)
+		c.Hosts = append(c.Hosts, &HostEntry{Conn: conn, Role: RoleController, PrivateAddress: h.PrivateAddress})
 	}
 	if f.LoadBalancer == nil || f.LoadBalancer.Internal() {
 		if address := f.Cluster.K0s.Config.VirtualAddress(); f.Cluster.K0s.Config.CPLB() && address != "" {
@@ -66,11 +67,8 @@ func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadB
 		}
 		return c, nil
 	}
-	lb := *f.LoadBalancer
-	lb.Hosts = nil
-	lb.Ports = Ports{}                   // they follow from k0s's configuration
-	lb.Command = ""                      // only the user's own file may say what runs on their machine
-	lb.Syncer = newLoadBalancer().Syncer // the files for installing the syncer are on the user's machine
+	lb := NewLoadBalancer(f.LoadBalancer.Address)
+	lb.DrainTimeout = f.LoadBalancer.DrainTimeout
 	for _, h := range f.LoadBalancer.Hosts {
 		address := h.Address()
 		if address == "" && len(f.LoadBalancer.Hosts) == 1 {
@@ -80,7 +78,12 @@ func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadB
 			lb.Hosts = append(lb.Hosts, &HAProxyEntry{Conn: conn, PrivateAddress: h.PrivateAddress})
 		}
 	}
-	return c, &lb
+	return c, lb
+}
+
+// portableName returns the cluster's name with only such characters that it can be part of a file's name.
+func portableName(name string) string {
+	return regexp.MustCompile(`[^\w.-]`).ReplaceAllString(name, "-")
 }
 
 // ports returns the part of the configuration that sets the load balancer's ports.
@@ -124,7 +127,7 @@ func (s *SSH) portable(home string) *SSH {
 }
 
 func portablePath(path, home string) string {
-	if rest, below := strings.CutPrefix(path, strings.TrimSuffix(home, "/")+"/"); below && home != "" {
+	if rest, below := strings.CutPrefix(filepath.Clean(path), strings.TrimSuffix(home, "/")+"/"); below && home != "" {
 		return "~/" + rest
 	}
 	return ""

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // adopter collects the parts of an Adoption, and the reasons against it.
@@ -35,7 +37,7 @@ type frontend struct {
 func (f *frontend) loops() bool {
 	return len(f.servers) > 0 && !slices.ContainsFunc(f.servers, func(server string) bool {
 		host, port, _ := net.SplitHostPort(server)
-		address, _ := netip.ParseAddr(host)
+		address, _ := ipaddr.Parse(host)
 		return host != "localhost" && !address.IsLoopback() || !slices.ContainsFunc(f.binds, func(b BoundPort) bool {
 			bind, known := bindAddress(b.Address)
 			return known && isWildcard(bind) && port == strconv.Itoa(b.First)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // BoundPort is a TCP port or port range that the user's part of a configuration listens on.
@@ -240,6 +242,6 @@ func bindAddress(text string) (netip.Addr, bool) {
 	case "::", ":":
 		return netip.IPv6Unspecified(), true
 	}
-	a, err := netip.ParseAddr(text)
+	a, err := ipaddr.Parse(text)
 	return a, err == nil
 }

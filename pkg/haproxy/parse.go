@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/pmezard/go-difflib/difflib"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // Parsed is the content of a block.
@@ -154,14 +156,14 @@ func isSpare(address netip.AddrPort) bool {
 // that case, HAProxy connects to the port that the client used.
 func parseServerAddress(text string) (netip.AddrPort, bool) {
 	text = trimFamily(text)
-	if address, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil && !ambiguousIPv6(text) {
+	if address, err := ipaddr.Parse(strings.Trim(text, "[]")); err == nil && !ambiguousIPv6(text) {
 		return netip.AddrPortFrom(address.Unmap(), 0), true
 	}
 	i := strings.LastIndexByte(text, ':')
 	if i < 0 {
 		return netip.AddrPort{}, false
 	}
-	address, err := netip.ParseAddr(strings.Trim(text[:i], "[]"))
+	address, err := ipaddr.Parse(strings.Trim(text[:i], "[]"))
 	if err != nil {
 		return netip.AddrPort{}, false
 	}

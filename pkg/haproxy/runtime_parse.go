@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // AdminState is a server's administrative state, set in the file or through the runtime API.
@@ -190,7 +192,7 @@ func parseServersState(text string) ([]ServerState, error) {
 		}
 		server.Admin = adminState(admin)
 		// The user's own servers can have an unresolved name or a Unix socket instead of an address.
-		if address, err := netip.ParseAddr(fields[columns["srv_addr"]]); err == nil {
+		if address, err := ipaddr.Parse(fields[columns["srv_addr"]]); err == nil {
 			server.Address = address.Unmap()
 		}
 		servers = append(servers, server)

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // CheckMode says how HAProxy checks the health of an API server.
@@ -224,7 +226,7 @@ func (s Spec) Validate() error {
 	if s.StatsListen != "" {
 		host, text, err := net.SplitHostPort(s.StatsListen)
 		port, portErr := strconv.Atoi(text)
-		_, hostErr := netip.ParseAddr(host)
+		_, hostErr := ipaddr.Parse(host)
 		if err != nil || portErr != nil || host != "" && host != "*" && hostErr != nil {
 			problem("stats listen %q: must be ADDRESS:PORT or :PORT", s.StatsListen)
 		} else {

@@ -12,6 +12,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // APIService is the state of the Service kubernetes.default, through which pods reach the API.
@@ -68,7 +70,7 @@ func addressesOf(endpoints *corev1.Endpoints) []netip.Addr {
 
 func appendAddresses(addresses []netip.Addr, texts []string) []netip.Addr {
 	for _, text := range texts {
-		if a, err := netip.ParseAddr(text); err == nil {
+		if a, err := ipaddr.Parse(text); err == nil {
 			addresses = append(addresses, a.Unmap())
 		}
 	}

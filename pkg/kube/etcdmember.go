@@ -14,6 +14,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // EtcdMembersResource is the API resource of EtcdMember objects.
@@ -102,7 +104,7 @@ func EtcdMemberOf(object *unstructured.Unstructured) EtcdMember {
 	member.Lease = object.GetLabels()[leaseLabel]
 	// Fields that are missing or have an unexpected type stay empty. k0s may not have written the status yet.
 	peer, _, _ := unstructured.NestedString(object.Object, "status", "peerAddress")
-	member.PeerAddress, _ = netip.ParseAddr(peer)
+	member.PeerAddress, _ = ipaddr.Parse(peer)
 	member.MemberID, _, _ = unstructured.NestedString(object.Object, "status", "memberID")
 	member.Leaving, _, _ = unstructured.NestedBool(object.Object, "spec", "leave")
 	conditions, _, _ := unstructured.NestedSlice(object.Object, "status", "conditions")

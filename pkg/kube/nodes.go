@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // ControlPlaneLabel is the label of every controller that runs a kubelet. The kubelet sets it when it registers.
@@ -81,7 +83,7 @@ func NodeOf(n *corev1.Node) Node {
 		if a.Type != corev1.NodeInternalIP {
 			continue
 		}
-		if addr, err := netip.ParseAddr(a.Address); err == nil {
+		if addr, err := ipaddr.Parse(a.Address); err == nil {
 			node.Addresses = append(node.Addresses, addr.Unmap())
 		}
 	}

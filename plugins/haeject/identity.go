@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -217,7 +218,7 @@ func identityOf(m *controlplane.Controller) identity {
 
 func identityOfMember(member etcd.Member) identity {
 	i := identity{voter: &member, member: member.ID, names: []string{member.Name}}
-	if address, err := netip.ParseAddr(member.PeerHost()); err == nil {
+	if address, err := ipaddr.Parse(member.PeerHost()); err == nil {
 		i.addresses = append(i.addresses, address.Unmap())
 	}
 	return i

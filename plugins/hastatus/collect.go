@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -222,7 +222,7 @@ func (s *state) failed() []string {
 func (s *state) controllers(mayBeDown []string) []haproxy.BackendServer {
 	var servers []haproxy.BackendServer
 	for _, m := range s.etcd.Members {
-		if address, err := netip.ParseAddr(m.PeerHost()); err == nil && !m.Idle() {
+		if address, err := ipaddr.Parse(m.PeerHost()); err == nil && !m.Idle() {
 			active := !slices.Contains(mayBeDown, strings.ToLower(m.Name)) && !m.In(s.hosts.Unlisted)
 			servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: active})
 		}

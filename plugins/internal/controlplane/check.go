@@ -11,6 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -205,7 +206,7 @@ func (cp *ControlPlane) APIServerAt(address netip.Addr) string {
 func peerAddress(member etcd.Member) (netip.Addr, error) {
 	for _, peer := range member.PeerURLs {
 		host, _ := kube.ServerHost(peer)
-		if address, err := netip.ParseAddr(host); err == nil {
+		if address, err := ipaddr.Parse(host); err == nil {
 			return address.Unmap(), nil
 		}
 	}

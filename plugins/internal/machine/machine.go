@@ -18,6 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
@@ -227,7 +228,7 @@ func ConnectionRefused(err error) bool {
 
 // Resolve returns the IP addresses of a name on a host, which can differ from those on this machine.
 func Resolve(ctx context.Context, on Conn, name string) ([]netip.Addr, error) {
-	if ip, err := netip.ParseAddr(name); err == nil {
+	if ip, err := ipaddr.Parse(name); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil
 	}
 	out, err := on.Output(ctx, shell.Exec("getent", "ahosts", name), nil)
@@ -237,7 +238,7 @@ func Resolve(ctx context.Context, on Conn, name string) ([]netip.Addr, error) {
 	var found []netip.Addr
 	for line := range strings.Lines(out) {
 		text, _, _ := strings.Cut(line, " ")
-		if ip, err := netip.ParseAddr(text); err == nil {
+		if ip, err := ipaddr.Parse(text); err == nil {
 			found = append(found, ip.Unmap())
 		}
 	}

@@ -40,6 +40,7 @@ type Facts struct {
 
 	K0sPath    string            // path of the k0s binary
 	K0sVersion string            // "v1.36.3+k0s.2"
+	K0sArgs    []string          // command line in k0s's service, whether it runs or not
 	Services   map[string]string // k0scontroller, k0sworker, haproxy → "active", "inactive", "failed", …, if they exist
 	EtcdData   bool              // /var/lib/k0s/etcd/member exists
 
@@ -138,6 +139,8 @@ func parseFacts(output string) (*Facts, reading, error) {
 			f.K0sPath = value
 		case "k0s-version":
 			f.K0sVersion = value
+		case "k0s-args":
+			f.K0sArgs = serviceArgs(value)
 		case "etcd-data":
 			f.EtcdData = true
 		case "service":
@@ -169,6 +172,19 @@ func arch(machine string) string {
 		return "arm"
 	}
 	return machine
+}
+
+// serviceArgs splits the command line that `k0s install` writes. For OpenRC, it quotes each argument. For systemd, it
+// escapes their spaces.
+func serviceArgs(line string) []string {
+	if quoted, found := strings.CutPrefix(line, `"'`); found {
+		return strings.Split(strings.TrimSuffix(quoted, `' "`), "' '")
+	}
+	args := strings.Fields(line)
+	for i, arg := range args {
+		args[i] = strings.ReplaceAll(arg, `\x20`, " ")
+	}
+	return args
 }
 
 // parseClock parses seconds since 1970, with or without a fraction. If it can't, it returns the zero time.

@@ -27,7 +27,10 @@ k0s=$(command -v k0s 2>/dev/null)
 # k0s needn't be in PATH, but its service knows the path. Units have the first name, and OpenRC's scripts the second.
 for service in /etc/systemd/system/k0scontroller.service /etc/systemd/system/k0sworker.service /etc/init.d/k0scontroller /etc/init.d/k0sworker; do
 	[ ! -r "$service" ] || while IFS== read -r name value; do
-		case $name in ConditionFileIsExecutable | command) [ ! -x "$value" ] || k0s=$value ;; esac
+		case $name in
+		ConditionFileIsExecutable | command) [ ! -x "$value" ] || k0s=$value ;;
+		ExecStart | command_args) printf 'k0s-args %s\n' "$value" ;;
+		esac
 	done <"$service"
 done
 if [ -n "$k0s" ]; then

@@ -7,6 +7,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -153,6 +154,14 @@ func TestArch(t *testing.T) {
 	for machine, want := range map[string]string{"x86_64": "amd64", "aarch64": "arm64", "armv7l": "arm", "riscv64": "riscv64", "s390x": "s390x"} {
 		if got := arch(machine); got != want {
 			t.Errorf("%s: got %s, want %s", machine, got, want)
+		}
+	}
+}
+
+func TestServiceArgs(t *testing.T) {
+	for _, line := range []string{`worker --data-dir=/a\x20b`, `"'worker' '--data-dir=/a b' "`} {
+		if got := serviceArgs(line); !slices.Equal(got, []string{"worker", "--data-dir=/a b"}) {
+			t.Errorf("%s: got %q", line, got)
 		}
 	}
 }

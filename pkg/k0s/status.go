@@ -46,6 +46,18 @@ func (s *Status) DynamicConfig() bool {
 // EnablesWorker reports whether a controller's command line makes it run a kubelet.
 func (s *Status) EnablesWorker() bool { return persistentFlags(s.Args)["enable-worker"] == "true" }
 
+// NoTaints reports whether a controller's command line lets its Node run all pods.
+func (s *Status) NoTaints() bool { return persistentFlags(s.Args)["no-taints"] == "true" }
+
+// DataDir returns the command line's --data-dir, or "" for k0s's default.
+func (s *Status) DataDir() string {
+	values := parseFlags(s.Args)["data-dir"]
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
+}
+
 // KubeletRootDir returns the process's --kubelet-root-dir, or "" for k0s's default.
 func (s *Status) KubeletRootDir() string { return persistentFlags(s.Args)["kubelet-root-dir"] }
 

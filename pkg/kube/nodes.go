@@ -31,7 +31,6 @@ type Node struct {
 	Problem      string // why it isn't ready
 	NoNetwork    bool   // it isn't ready, only because it has no network plugin
 	ControlPlane bool
-	Tainted      bool   // it has a NoSchedule taint for its role
 	Version      string // the kubelet's version
 	MachineID    string // the host's /etc/machine-id
 }
@@ -85,11 +84,6 @@ func NodeOf(n *corev1.Node) Node {
 		}
 		if addr, err := ipaddr.Parse(a.Address); err == nil {
 			node.Addresses = append(node.Addresses, addr.Unmap())
-		}
-	}
-	for _, taint := range n.Spec.Taints {
-		if taint.Effect == corev1.TaintEffectNoSchedule && strings.HasPrefix(taint.Key, "node-role.kubernetes.io/") {
-			node.Tainted = true
 		}
 	}
 	for _, condition := range n.Status.Conditions {

@@ -57,8 +57,8 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			return nil, err
 		}
 		conn.api = o.UserAPI()
-		conn.cp = controlplane.New(settings, o.Cluster, controlplane.ConnectThrough(controlplane.Prefetch(connect, o.Cluster, o.Timeout)))
-		conn.cp.EtcdTimeout, conn.cp.Override = o.Timeout, o.Discovery.Override
+		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(controlplane.Prefetch(connect, o.Cluster, o.Timeout)))
+		conn.cp.EtcdTimeout = o.Timeout
 		conn.cp.Connect(ctx)
 		return conn, nil
 	}

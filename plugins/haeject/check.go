@@ -228,9 +228,9 @@ func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
 	case m.Running() && m.Status().Vars.DataDir != "" && m.Status().Vars.DataDir != dataDir:
 		return m.At(fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", dataDir,
 			controlplane.ToValue(m.Status().Vars.DataDir)))
-	case fileless && !l.KeepData && !m.Running() && dataDir != config.DefaultDataDir:
-		return fmt.Errorf("%s: k0s isn't running, so it can't confirm that %s is its data directory and can be deleted: run `k0s "+
-			"start` on it, or use a cluster file with -f", m.Conn.Name(), dataDir)
+	case fileless && !l.KeepData && !m.Installed() && dataDir != config.DefaultDataDir:
+		return fmt.Errorf("%s: k0s has no service, so it can't confirm that %s is its data directory and can be "+
+			"deleted: use a cluster file with -f", m.Conn.Name(), dataDir)
 	case m.Facts.Services[k0s.WorkerService] == "active":
 		return fmt.Errorf("%s runs k0s as a worker, not as a controller: correct the host's role in the cluster file", m.Conn.Name())
 	case (m.Installed() || m.CA != "" || m.EtcdData) && m.Facts.K0sPath == "" && !l.KeepData:

@@ -623,10 +623,10 @@ func TestCheckHost(t *testing.T) {
 	}
 }
 
-// Without a cluster file, the data directory comes from a ConfigMap that others may be able to change.
+// Without a cluster file, the data directory comes from k0s's service.
 func TestUnconfirmedDataDirectoryIsNotDeleted(t *testing.T) {
 	w := newWorld(t, func(w *world) {
-		w.Stop("10.10.2.2")
+		delete(w.Hosts["10.10.2.2"].State.Services, k0s.ControllerService)
 		w.File.Cluster.Hosts[2].DataDir = "/home"
 	})
 	l := w.find(removalOptions{Name: "cp3"})

@@ -72,8 +72,7 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	connector.Timeout = o.Timeout / 2 // the other half is for questions to the hosts
 	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}
 	connect := controlplane.ConnectThrough(controlplane.Prefetch(machine.ConnectBy(connector), o.Cluster, o.Timeout))
-	cp, lb := controlplane.New(settings, o.Cluster, connect), loadbalancer.New(settings, o.Cluster.LoadBalancer)
-	cp.Override = o.Discovery.Override
+	cp, lb := o.NewControlPlane(settings, connect), o.NewLoadBalancer(settings)
 	defer cp.Close()
 	defer lb.Close()
 
@@ -86,6 +85,7 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	})
 	connecting.Wait()
 	defer machine.Close(workers, unreachable)
+	o.VerifyDiscovered(ctx, cp, lb)
 	loadbalancer.Locate(ctx, cp)
 	asking, cancel := context.WithTimeoutCause(ctx, o.Timeout/2, fmt.Errorf("no response within %s", o.Timeout/2))
 	defer cancel()

@@ -32,6 +32,8 @@ type ControlPlane struct {
 	Unlisted []haproxy.BackendServer
 	// Override applies the user's SSH flags to a connection to a host that isn't in the file. It's nil without such flags.
 	Override func(config.Connection) config.Connection
+	// Discovery is nil if there's a cluster file.
+	Discovery *Discovery
 	// EtcdTimeout is how long an etcd member may take to respond before it counts as unreachable.
 	EtcdTimeout time.Duration
 
@@ -99,10 +101,7 @@ func (cp *ControlPlane) Connect(ctx context.Context) { cp.inspectEach(ctx, (*Con
 func (cp *ControlPlane) inspectEach(ctx context.Context, inspectRole func(*Controller, context.Context) error) {
 	cp.hosts = cp.Controllers
 	cp.Controllers = nil
-	_ = host.Each(ctx, cp.hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		m.inspect(ctx, cp.connect.Host, inspectRole)
-		return nil
-	})
+	cp.inspectHosts(ctx, inspectRole)
 	for _, m := range cp.hosts {
 		if m.Inspected {
 			cp.Controllers = append(cp.Controllers, m)

@@ -93,7 +93,7 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 			return cp.ConnectUnlisted(ctx, m.Entry)
 		}
-		if m.inspect(ctx, connect, (*Controller).inspectK0s); m.Problem != nil {
+		if cp.inspectHost(ctx, m, connect, (*Controller).inspectK0s); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)
 		}
 		return nil

@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -77,7 +76,7 @@ func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller
 
 // certificateEnd returns when the client certificate of the health checks expires. It's zero if there's none.
 func (lb *LoadBalancer) certificateEnd(ctx context.Context, h *HAProxyMachine) time.Time {
-	if lb.Config.Check != config.CheckReadyz {
+	if lb.settings(h).Check != haproxy.CheckReadyz {
 		return time.Time{}
 	}
 	client, err := h.Conn.ReadFile(ctx, haproxy.DefaultClientFile)

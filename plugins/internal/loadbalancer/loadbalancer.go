@@ -23,6 +23,7 @@ type LoadBalancer struct {
 	Config      *config.LoadBalancer
 	Hosts       []*HAProxyMachine // that could be inspected
 	Unreachable []*HAProxyMachine
+	Discovered  bool // the document isn't from a cluster file, so Inspect reads the settings on the hosts
 }
 
 // HAProxyMachine is a host that runs HAProxy.
@@ -33,6 +34,7 @@ type HAProxyMachine struct {
 	Problem error // why it couldn't be inspected
 
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
+	own       *haproxy.Spec     // the settings in that file, if they count instead of the document's
 	adoption  *haproxy.Adoption // existing sections that the managed block replaces; nil if there are none
 	certified bool              // it has a valid client certificate from this cluster for its health checks
 	renew     bool              // that certificate expires soon
@@ -66,9 +68,14 @@ func (lb *LoadBalancer) onHosts(s step.Step) step.Step {
 // Inspect connects to all hosts and collects their state. It changes nothing.
 func (lb *LoadBalancer) Inspect(ctx context.Context, connect machine.ConnectFunc) {
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		h.Problem = h.At(h.inspect(ctx, connect, lb.Config.ConfigPath))
+		h.Problem = h.At(h.inspect(ctx, connect, lb))
 		return nil
 	})
+	lb.dropProblematic()
+}
+
+// dropProblematic moves the hosts with a problem to lb.Unreachable.
+func (lb *LoadBalancer) dropProblematic() {
 	lb.Hosts = slices.DeleteFunc(lb.Hosts, func(h *HAProxyMachine) bool {
 		if h.Problem != nil {
 			lb.Unreachable = append(lb.Unreachable, h)
@@ -86,7 +93,7 @@ func (lb *LoadBalancer) Close() {
 	}
 }
 
-func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFunc, configPath string) error {
+func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFunc, lb *LoadBalancer) error {
 	var err error
 	if h.Conn, err = connect(ctx, h.Entry.Conn); err != nil {
 		return err
@@ -99,7 +106,17 @@ func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFun
 			h.Entry.PrivateAddress = address.String()
 		}
 	}
-	h.cfg, err = h.Conn.ReadFile(ctx, configPath)
+	path := lb.Config.ConfigPath
+	if lb.Discovered {
+		if path, err = h.findConfig(ctx, path); err != nil {
+			return err
+		}
+	}
+	h.cfg, err = h.Conn.ReadFile(ctx, path)
+	if block := h.block(); block != nil && lb.Discovered {
+		h.own = &block.Spec
+		h.own.ConfigPath = path
+	}
 	return unlessAbsent(err)
 }
 
@@ -144,7 +161,7 @@ func spec(lb *config.LoadBalancer) haproxy.Spec {
 // client returns a client that configures HAProxy on a host. Checks of /readyz need a client certificate. Without one, HAProxy only
 // checks for a TLS handshake.
 func (lb *LoadBalancer) client(h *HAProxyMachine, certified bool) *haproxy.Balancer {
-	s := spec(lb.Config)
+	s := lb.settings(h)
 	if s.Check == haproxy.CheckReadyz && !certified {
 		s.Check, s.CAFile, s.ClientFile = haproxy.CheckTLS, "", ""
 	}

@@ -41,10 +41,25 @@ func (m *Machine) inspect(ctx context.Context, connect ConnectFunc) error {
 	if err := m.findBinary(ctx); err != nil {
 		return err
 	}
+	if m.Discovered && len(m.Facts.K0sArgs) > 0 {
+		m.copySettings()
+	}
 	m.K0s = &k0s.Instance{
 		Conn: conn, Binary: m.Facts.K0sPath, DataDir: m.Entry.DataDirOrDefault(), KubeletRootDir: m.Entry.KubeletRootDir,
 	}
 	return m.findPendingHooks(ctx)
+}
+
+// copySettings takes the entry's settings from k0s's service.
+func (m *Machine) copySettings() {
+	h, service := m.Entry, k0s.Status{Args: m.Facts.K0sArgs}
+	h.DataDir, h.KubeletRootDir = cmp.Or(service.DataDir(), h.DataDir), service.KubeletRootDir()
+	if h.IsController() {
+		h.Role, h.NoTaints = config.RoleController, service.NoTaints()
+		if service.EnablesWorker() {
+			h.Role = config.RoleControllerWorker
+		}
+	}
 }
 
 // findBinary looks for k0s at the path from the cluster file, which needn't be in PATH. If k0s's service exists, its binary counts instead.

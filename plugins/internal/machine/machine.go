@@ -72,6 +72,9 @@ type Machine struct {
 	Facts   *host.Facts
 	K0s     *k0s.Instance
 
+	// Discovered says that the entry isn't from a cluster file. Inspect then takes its settings from k0s's service.
+	Discovered bool
+
 	Inspected bool   // Inspect succeeded
 	Problem   error  // why Inspect failed
 	Tolerated bool   // the run continues although the host is unreachable, or the Node of a worker isn't ready

@@ -8,9 +8,10 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // Discover finds the control plane through the kubeconfig if there's no cluster file. Call it before Complete. With a cluster
@@ -27,6 +28,9 @@ func (o *Options) Discover(ctx context.Context) error {
 		return err
 	}
 	o.found, err = o.Discovery.Text(ctx, o.userAPI, o.userAPI.Server(), len(o.LoadBalancers) > 0 || o.ControllersOnly)
+	if err == nil {
+		o.discovery.CA, err = o.userAPI.CA(ctx)
+	}
 	switch {
 	case errors.Is(err, errNoLoadBalancer):
 		return err
@@ -56,18 +60,31 @@ func (o *Options) completeText(text []byte) error {
 	return nil
 }
 
-// copyAddress copies the load balancer's address and ports from the running control plane, if there's no cluster file and the load
-// balancer's hosts come from --lb.
-func (op *Operation) copyAddress() {
-	lb, seed := op.LoadBalancer.Config, op.ControlPlane.Seed
-	named := slices.ContainsFunc(lb.Hosts, func(h *config.HAProxyEntry) bool { return h.Line > 0 })
-	if !op.Options.Fileless() || named || seed == nil || seed.Config.ExternalAddress() == "" {
-		return
+// NewControlPlane returns the control plane of o.Cluster. The state of its controllers isn't known yet.
+func (o *Options) NewControlPlane(s *machine.Settings, connect controlplane.Connectors) *controlplane.ControlPlane {
+	cp := controlplane.New(s, o.Cluster, connect)
+	if o.Discovery != nil {
+		cp.Override = o.Discovery.Override
 	}
-	running := seed.Config
-	lb.Address = running.ExternalAddress()
-	lb.Ports = config.Ports{KubeAPI: running.APIPort(), Konnectivity: running.KonnectivityPort(),
-		ControllerJoin: running.K0sAPIPort()}
+	if o.Fileless() {
+		cp.Discovery = &o.discovery
+	}
+	return cp
+}
+
+// NewLoadBalancer returns the load balancer of o.Cluster. After inspecting it, call VerifyDiscovered.
+func (o *Options) NewLoadBalancer(s *machine.Settings) *loadbalancer.LoadBalancer {
+	lb := loadbalancer.New(s, o.Cluster.LoadBalancer)
+	lb.Discovered = o.Fileless()
+	return lb
+}
+
+// VerifyDiscovered checks the load balancer that Discover found against the inspected controllers.
+func (o *Options) VerifyDiscovered(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) {
+	if o.Fileless() {
+		cp.CopyAddress()
+		lb.Verify(ctx, cp, o.discovery.CA)
+	}
 }
 
 // copyKubeletDirs copies the kubelet directories from the running k0s if there's no cluster file. They must not come from the
@@ -114,16 +131,12 @@ func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 }
 
 // checkKubeconfig returns an error if the kubeconfig belongs to a different cluster than the hosts. In different networks, hosts can
-// have the same addresses.
+// have the same addresses. Without a cluster file, the inspection has checked that for each host.
 func (op *Operation) checkKubeconfig(ctx context.Context) error {
-	if op.Options.userAPI == nil || !op.ControlPlane.Existed() {
+	if op.Options.userAPI == nil || op.Options.Fileless() || !op.ControlPlane.Existed() {
 		return nil
 	}
-	ca, err := op.Options.userAPI.RootCA(ctx)
-	if err != nil {
-		return err
-	}
-	fingerprint, err := kube.Fingerprint(ca)
+	fingerprint, err := op.Options.userAPI.CA(ctx)
 	if err != nil {
 		return err
 	}

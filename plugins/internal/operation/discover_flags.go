@@ -50,7 +50,8 @@ func (f *DiscoveryFlags) AddFlags(flags *pflag.FlagSet) {
 	f.defined.IntVar(&f.SSHPort, "ssh-port", 0, "SSH port of hosts that aren't in the cluster file (default: from ssh_config, or 22)")
 	f.defined.StringVar(&f.SSHConfig, "ssh-config", "",
 		"SSH configuration file to use instead of ~/.ssh/config and /etc/ssh/ssh_config")
-	f.defined.StringVar(&f.DataDir, "data-dir", f.DataDir, "k0s data directory on hosts that aren't in the cluster file")
+	f.defined.StringVar(&f.DataDir, "data-dir", f.DataDir,
+		"k0s data directory on hosts that aren't in the cluster file (if k0s's service names none)")
 	f.Kube.AddFlags(f.defined)
 	for name, usage := range map[string]string{
 		"kubeconfig": "kubeconfig file to use", "context": "kubeconfig context to use",
@@ -181,9 +182,9 @@ func (f *DiscoveryFlags) Key() string {
 	return path
 }
 
-// ifExists returns the path if the file exists, or else an empty string.
+// ifExists returns the path if it's a regular file, or else an empty string.
 func ifExists(path string) string {
-	if _, err := os.Stat(path); err != nil {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
 	return path

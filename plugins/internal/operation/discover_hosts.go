@@ -34,9 +34,6 @@ func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server str
 	if k.members, err = api.EtcdMembers(ctx); err != nil {
 		return nil, err
 	}
-	if k.nodes, err = api.Nodes(ctx); err != nil {
-		return nil, err
-	}
 	cluster, lb := f.file(k)
 	if len(cluster.Hosts) == 0 {
 		return nil, errors.New("the cluster has no EtcdMember objects, which k0s creates since v1.31")
@@ -51,7 +48,6 @@ func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server str
 type knowledge struct {
 	saved   *config.File // from the ConfigMap kubectl-ha; nil if there's none
 	members []kube.EtcdMember
-	nodes   []kube.Node
 	server  string // URL in the kubeconfig
 }
 
@@ -69,12 +65,11 @@ func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalance
 		address, err := netip.ParseAddr(h.Address())
 		if i := slices.Index(addresses, address); err == nil && i >= 0 {
 			addresses = slices.Delete(addresses, i, i+1)
-			h.Conn = f.Override(h.Conn)
-			cluster.Hosts = append(cluster.Hosts, h)
+			cluster.Hosts = append(cluster.Hosts, f.host(h.Conn, h.PrivateAddress))
 		}
 	}
 	for _, address := range addresses {
-		cluster.Hosts = append(cluster.Hosts, f.host(address, k))
+		cluster.Hosts = append(cluster.Hosts, f.host(f.Connection(address.String()), ""))
 	}
 	switch {
 	case k.saved == nil:
@@ -106,17 +101,11 @@ func (k knowledge) controllers(saved []*config.HostEntry) []netip.Addr {
 	return addresses
 }
 
-// host describes a controller that isn't in the ConfigMap. Its role depends on whether it has a Node.
-func (f *DiscoveryFlags) host(address netip.Addr, k knowledge) *config.HostEntry {
-	h := &config.HostEntry{Conn: f.Override(f.Connection(address.String())), Role: config.RoleController}
+// host describes a controller. Its role and other settings are only known once it's inspected.
+func (f *DiscoveryFlags) host(conn config.Connection, privateAddress string) *config.HostEntry {
+	h := &config.HostEntry{Conn: f.Override(conn), PrivateAddress: privateAddress, Role: config.RoleController}
 	if f.DataDir != config.DefaultDataDir {
 		h.DataDir = f.DataDir
-	}
-	for _, n := range k.nodes {
-		isSameHost := func(m kube.EtcdMember) bool { return m.Node() == n.Name && m.PeerAddress.Unmap() == address }
-		if n.ControlPlane && slices.ContainsFunc(k.members, isSameHost) {
-			h.Role, h.NoTaints = config.RoleControllerWorker, !n.Tainted
-		}
 	}
 	return h
 }

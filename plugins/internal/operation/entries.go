@@ -42,6 +42,7 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 	if err := o.readWith(e); err != nil {
 		return Growth{}, e, err
 	}
+	o.discovery.Role = role
 	var g Growth
 	for _, target := range targets {
 		h := o.Cluster.Cluster.Find(target)
@@ -53,6 +54,9 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 			continue // the user listed it twice
 		}
 		g.Wanted = append(g.Wanted, h)
+		if h.Conn.IsTarget(target) { // otherwise, the ConfigMap kubectl-ha says which host that is
+			o.discovery.Named = append(o.discovery.Named, h)
+		}
 		if slices.Contains(e.targets, target) {
 			g.Unwritten = append(g.Unwritten, h)
 			h.K0sBinaryPath = cmp.Or(o.K0sBinary, h.K0sBinaryPath)

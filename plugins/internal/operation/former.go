@@ -36,6 +36,7 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 	}
 	op.Options.Cluster.Cluster.ShareKeys(file.Hosts) // the ConfigMap only has the paths of keys in the home directory
 	op.former = loadbalancer.New(op.Settings, &file)
+	op.former.Discovered = true
 	op.former.Inspect(ctx, op.connect)
 	// The cluster file may list the same machine under another name.
 	op.former.Hosts = slices.DeleteFunc(op.former.Hosts, func(h *loadbalancer.HAProxyMachine) bool {
@@ -47,5 +48,6 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 		}
 		return same
 	})
+	op.former.Verify(ctx, op.ControlPlane, op.ControlPlane.CA())
 	return op.former, nil
 }

@@ -75,15 +75,11 @@ func (o *Options) Confirmer() *cli.Confirmer {
 
 // New returns an operation that isn't connected yet.
 func New(o *Options, command string, settings *machine.Settings, connect controlplane.Connectors) *Operation {
-	op := &Operation{
+	return &Operation{
 		Options: o, command: command, began: time.Now(), connect: connect.Host, Settings: settings,
-		ControlPlane: controlplane.New(settings, o.Cluster, connect),
-		LoadBalancer: loadbalancer.New(settings, o.Cluster.LoadBalancer),
+		ControlPlane: o.NewControlPlane(settings, connect),
+		LoadBalancer: o.NewLoadBalancer(settings),
 	}
-	if o.Discovery != nil {
-		op.ControlPlane.Override = o.Discovery.Override
-	}
-	return op
 }
 
 // Inspect connects to all hosts and collects their state.
@@ -96,7 +92,7 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	op.copyAddress()
+	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
 	if op.ControlPlane.Disables(controlplane.Konnectivity) {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
 	}

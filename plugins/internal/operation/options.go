@@ -43,8 +43,9 @@ type Options struct {
 
 	Cluster *config.File // set by Complete
 
-	userAPI *kube.Cluster // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
-	found   []byte        // generated cluster file; set by Discover if there's no other
+	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
+	discovery controlplane.Discovery // only used without a cluster file
+	found     []byte                 // generated cluster file; set by Discover if there's no other
 }
 
 // NewOptions returns the defaults.

@@ -1,0 +1,51 @@
+package kube
+
+import (
+	"context"
+	"encoding/pem"
+	"fmt"
+	"net/http"
+
+	"k8s.io/client-go/rest"
+)
+
+// CA returns the fingerprint of the cluster's CA. That's the issuer of the API server's certificate, which the
+// kubeconfig trusts. Only behind a proxy with its own certificate does it come from RootCA, which users can overwrite.
+func (c *Cluster) CA(ctx context.Context) (string, error) {
+	ca, err := c.issuer(ctx)
+	if err == nil && ca == nil {
+		ca, err = c.RootCA(ctx)
+	}
+	if err != nil {
+		return "", err
+	}
+	return Fingerprint(ca)
+}
+
+// issuer returns the verified issuer of the server's certificate in PEM, or nil if the server isn't an API server.
+func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
+	if c.web == nil {
+		return nil, nil
+	}
+	server, _, err := rest.DefaultServerUrlFor(c.config)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, server.JoinPath("version").String(), nil)
+	if err != nil {
+		return nil, err
+	}
+	response, err := c.web.Do(request)
+	if err != nil {
+		return nil, fmt.Errorf("getting the API server's certificate: %w", err)
+	}
+	defer response.Body.Close()
+	if response.TLS != nil {
+		for _, chain := range response.TLS.VerifiedChains {
+			if len(chain) > 1 && chain[0].VerifyHostname("kubernetes.default.svc") == nil {
+				return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[1].Raw}), nil
+			}
+		}
+	}
+	return nil, nil
+}

@@ -19,7 +19,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/klog/v2"
 	"sigs.k8s.io/kustomize/api/krusty"
 	"sigs.k8s.io/kustomize/api/resmap"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
@@ -149,9 +148,9 @@ func TestPodsRunOnControllers(t *testing.T) {
 	if *deployment.Spec.Replicas != 2 || pod.PriorityClassName != "system-cluster-critical" {
 		t.Errorf("%d replicas of priority class %q", *deployment.Spec.Replicas, pod.PriorityClassName)
 	}
-	nodes := pod.Affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution
-	if len(nodes) != 1 || nodes[0].Preference.MatchExpressions[0].Key != kube.ControlPlaneLabel || nodes[0].Preference.MatchExpressions[0].Values[0] != kube.ControlPlaneRole {
-		t.Errorf("the pods don't prefer controllers: %+v", nodes)
+	nodes := pod.Affinity.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution.NodeSelectorTerms
+	if len(nodes) != 1 || nodes[0].MatchExpressions[0].Key != kube.SyncerNodeLabel {
+		t.Errorf("a kubelet can attract the pods: %+v", nodes)
 	}
 	apart := pod.Affinity.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution
 	if len(apart) != 1 || apart[0].PodAffinityTerm.TopologyKey != corev1.LabelHostname {

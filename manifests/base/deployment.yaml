@@ -23,14 +23,13 @@ spec:
         runAsGroup: 65532
         fsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-      # If the controllers have no Nodes, the pods run on workers.
       affinity:
+        # The Node can read the pod's SSH key. Kubelets can't set this label, so a worker can't attract the pods.
         nodeAffinity:
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              preference:
-                matchExpressions:
-                  - {key: node.k0sproject.io/role, operator: In, values: [control-plane]}
+          requiredDuringSchedulingIgnoredDuringExecution:
+            nodeSelectorTerms:
+              - matchExpressions:
+                  - {key: node-restriction.kubernetes.io/ha-syncer, operator: Exists}
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100

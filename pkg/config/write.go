@@ -67,8 +67,10 @@ func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadB
 		}
 		return c, nil
 	}
-	lb := NewLoadBalancer(f.LoadBalancer.Address)
-	lb.DrainTimeout = f.LoadBalancer.DrainTimeout
+	lb := &LoadBalancer{
+		Address: f.LoadBalancer.Address, DrainTimeout: f.LoadBalancer.DrainTimeout,
+		SpareServers: DefaultSpareServers, Syncer: newLoadBalancer().Syncer,
+	}
 	for _, h := range f.LoadBalancer.Hosts {
 		address := h.Address()
 		if address == "" && len(f.LoadBalancer.Hosts) == 1 {

@@ -27,6 +27,18 @@ func (n *Instance) KubeletKubeconfig(ctx context.Context) ([]byte, error) {
 	return data, nil
 }
 
+// credentialsPattern matches the path of the file with the kubelet's client certificate and key.
+var credentialsPattern = regexp.MustCompile(`(?m)^[ \t]*client-certificate:[ \t]+(/.*)$`)
+
+// KubeletCredentials returns the client certificate and key that a kubelet's kubeconfig names, in PEM.
+func (n *Instance) KubeletCredentials(ctx context.Context, kubeconfig []byte) ([]byte, error) {
+	match := credentialsPattern.FindSubmatch(kubeconfig)
+	if match == nil {
+		return nil, errors.New("reading the kubelet's kubeconfig: it has no client certificate")
+	}
+	return n.Conn.ReadFile(ctx, string(match[1]))
+}
+
 // KubeletServer returns the API server's URL in a kubelet's kubeconfig.
 func KubeletServer(kubeconfig []byte) (string, error) {
 	match := serverPattern.FindSubmatch(kubeconfig)

@@ -113,7 +113,8 @@ func routerID(hosts []Router) (int, error) {
 		own, others = append(own, routerIDs(h.Included)...), append(others, routerIDs(h.Others)...)
 	}
 	const first, last = 51, 255
-	candidates := own
+	// A single host's invalid ID must not break the others.
+	candidates := slices.DeleteFunc(own, func(id int) bool { return id < 1 || id > last })
 	for id := first; id <= last; id++ {
 		candidates = append(candidates, id)
 	}

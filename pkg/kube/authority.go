@@ -2,9 +2,12 @@ package kube
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/pem"
 	"fmt"
 	"net/http"
+	"strings"
 
 	"k8s.io/client-go/rest"
 )
@@ -48,4 +51,22 @@ func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 		}
 	}
 	return nil, nil
+}
+
+// CertifiedNode returns the name of the Node that a kubelet's certificate and key are for. If the key doesn't match, or
+// if the CA hasn't signed the certificate, it returns "". An expired certificate still shows the name.
+func CertifiedNode(credentials, ca []byte) string {
+	pair, err := tls.X509KeyPair(credentials, credentials)
+	block, _ := pem.Decode(ca)
+	if err != nil || block == nil {
+		return ""
+	}
+	issuer, err := x509.ParseCertificate(block.Bytes)
+	if err != nil || pair.Leaf.CheckSignatureFrom(issuer) != nil {
+		return ""
+	}
+	if name, found := strings.CutPrefix(pair.Leaf.Subject.CommonName, "system:node:"); found {
+		return name
+	}
+	return ""
 }

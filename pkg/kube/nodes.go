@@ -11,6 +11,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
@@ -22,6 +23,11 @@ const ControlPlaneLabel = "node.k0sproject.io/role"
 // ControlPlaneRole is the value of ControlPlaneLabel on controllers.
 const ControlPlaneRole = "control-plane"
 
+// SyncerNodeLabel is the label of Nodes that may run the syncer. A kubelet can't set labels with this prefix, because
+// k0s enables the admission plugin NodeRestriction. k0s copies ControlPlaneLabel to node-role.kubernetes.io, so a
+// kubelet can set both of those.
+const SyncerNodeLabel = "node-restriction.kubernetes.io/ha-syncer"
+
 // Node contains the fields that we need from a Node. Don't use it to decide which hosts are controllers: its kubelet writes all
 // of it, even on a worker.
 type Node struct {
@@ -31,6 +37,7 @@ type Node struct {
 	Problem      string // why it isn't ready
 	NoNetwork    bool   // it isn't ready, only because it has no network plugin
 	ControlPlane bool
+	MayRunSyncer bool   // it has SyncerNodeLabel
 	Version      string // the kubelet's version
 	MachineID    string // the host's /etc/machine-id
 }
@@ -70,11 +77,22 @@ func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
 	return NodeOf(n), nil
 }
 
+// AllowSyncerOn adds SyncerNodeLabel to a Node.
+func (c *Cluster) AllowSyncerOn(ctx context.Context, name string) error {
+	patch := []byte(`{"metadata":{"labels":{"` + SyncerNodeLabel + `":"true"}}}`)
+	_, err := c.Client.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	if err != nil {
+		return fmt.Errorf("labeling Node %s: %w", name, err)
+	}
+	return nil
+}
+
 // NodeOf converts a Node object.
 func NodeOf(n *corev1.Node) Node {
 	node := Node{
 		Name:         n.Name,
 		ControlPlane: n.Labels[ControlPlaneLabel] == ControlPlaneRole,
+		MayRunSyncer: metav1.HasLabel(n.ObjectMeta, SyncerNodeLabel),
 		Version:      n.Status.NodeInfo.KubeletVersion,
 		MachineID:    n.Status.NodeInfo.MachineID,
 	}

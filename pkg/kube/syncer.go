@@ -119,3 +119,12 @@ func drainedBy(object metav1.Object) string {
 	}
 	return by
 }
+
+// HasSyncer reports whether the syncer's Deployment exists.
+func (c *Cluster) HasSyncer(ctx context.Context) (bool, error) {
+	_, err := c.Client.AppsV1().Deployments(SyncerNamespace).Get(ctx, SyncerName, metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return false, fmt.Errorf("reading Deployment %s/%s: %w", SyncerNamespace, SyncerName, err)
+	}
+	return err == nil, nil
+}

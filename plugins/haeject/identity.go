@@ -199,10 +199,14 @@ func describeAll(all []identity) []string {
 
 // identityOf returns what the cluster file and the host itself know.
 func identityOf(m *controlplane.Controller) identity {
-	i := identity{host: m, member: m.MemberID(), names: []string{m.Entry.NodeName(), m.Entry.Conn.Address(), m.Entry.Conn.String()}}
+	i := identity{host: m, member: m.MemberID()}
 	if address, err := netip.ParseAddr(m.Entry.Address()); err == nil {
 		i.addresses = append(i.addresses, address.Unmap())
 	}
+	if m.Discovered && !m.Inspected {
+		return i // only the ConfigMap kubectl-ha says that the connection leads to this controller
+	}
+	i.names = []string{m.Entry.NodeName(), m.Entry.Conn.Address(), m.Entry.Conn.String()}
 	if address, err := netip.ParseAddr(m.Entry.Conn.Address()); err == nil {
 		i.others = append(i.others, address.Unmap())
 	}
@@ -210,7 +214,7 @@ func identityOf(m *controlplane.Controller) identity {
 		i.addresses = append(i.addresses, m.Address)
 	}
 	if m.Inspected {
-		i.names = append(i.names, m.Name(), m.Facts.Hostname)
+		i.names = append(i.names, m.Name(), m.Facts.Hostname, m.KubeletName())
 		i.others = append(i.others, m.Facts.Addresses...)
 	}
 	return i

@@ -195,14 +195,15 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	if len(found) == 0 {
 		return nil, l.unknown(cp, s)
 	}
-	l = newRemoval(found, r)
+	confirmed := l.host
+	if l = newRemoval(found, r); l.host != nil && l.host != confirmed {
+		return nil, cli.Refuse("only an EtcdMember object says that %q is the controller %s, which isn't enough to reset it: "+
+			"if you mean this controller, use the name %[2]s", r.Name, l.host.Name())
+	}
 	l.k0sName = k0sName(found, known)
 	l.nodeName = nodeName(found, l.k0sName)
 	if l.node, err = l.findNode(ctx, k); err != nil {
 		return nil, cp.Seed.At(err)
-	}
-	if l.host == cp.Seed { // its EtcdMember has shown that it's the seed
-		return l, l.chooseSeed(ctx, cp, s)
 	}
 	return l, nil
 }

@@ -208,6 +208,7 @@ func renameNodes(w *world) {
 			node.Name = fmt.Sprintf("prod-%d", i+1)
 			_, err = w.api.Client.CoreV1().Nodes().Create(w.t.Context(), node, metav1.CreateOptions{})
 		}
+		w.Hosts[fmt.Sprintf("10.10.%d.2", i)].State.K0sArgs = []string{"--kubelet-extra-args=--hostname-override=" + node.Name}
 		members := w.api.Dynamic.Resource(kube.EtcdMembersResource())
 		object, err2 := members.Get(w.t.Context(), name, metav1.GetOptions{})
 		if err2 == nil {
@@ -216,6 +217,23 @@ func renameNodes(w *world) {
 		}
 		if err := errors.Join(err, err2); err != nil {
 			w.t.Fatal(err)
+		}
+	}
+}
+
+func TestEtcdMemberCannotChooseWhichHostIsReset(t *testing.T) {
+	for argument, status := range map[string]map[string]any{
+		"w1":         {"peerAddress": "10.10.1.2"},
+		"10.10.20.2": {"peerAddress": "10.10.20.2", "memberID": "b2"},
+	} {
+		w := newWorld(t)
+		forged := kubetest.Object("etcd.k0sproject.io/v1beta1", "EtcdMember", "w1", status)
+		_, err := w.api.Dynamic.Resource(kube.EtcdMembersResource()).Create(t.Context(), forged, metav1.CreateOptions{})
+		if err == nil {
+			_, err = findRemoval(t.Context(), w.cp(), removalOptions{Name: argument})
+		}
+		if cli.ExitCode(err) != cli.ExitRefused {
+			t.Errorf("%s: got %v", argument, err)
 		}
 	}
 }

@@ -58,11 +58,10 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 
 // findWorker finds a worker by the name or address of its Node, or of its entry. It returns nil if there's none.
 func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, entries []*config.HostEntry) (*worker, error) {
-	nodes, err := op.ControlPlane.Nodes(ctx)
+	nodes, err := op.ControlPlane.WorkerNodes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	nodes = slices.DeleteFunc(nodes, func(n kube.Node) bool { return n.ControlPlane })
 	address, _ := netip.ParseAddr(r.Name) // a name becomes the zero value, which matches no Node
 	named := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool {
 		return !strings.EqualFold(n.Name, r.Name) && !slices.Contains(n.Addresses, address.Unmap())
@@ -72,13 +71,13 @@ func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, 
 	})
 	w := &worker{removalOptions: r}
 	switch {
-	case len(named) > 1 || len(listed) > 1:
+	case len(listed) > 1 || len(listed) == 0 && len(named) > 1:
 		return nil, &cli.UsageError{Err: fmt.Errorf("%q matches several workers: use the name of the Node", r.Name)}
 	case len(listed) == 1:
 		w.host = inspect(ctx, op, listed)[0]
-		w.node = nodeOf(w.host, nodes)
+		w.node = w.host.OwnNode(nodes)
 	case len(named) == 1:
-		w.node, w.host = &named[0], hostOf(ctx, op, named[0], entries)
+		w.node, w.host = &named[0], hostOf(ctx, op, named[0], nodes, entries)
 	default:
 		return nil, nil
 	}
@@ -93,23 +92,18 @@ func inspect(ctx context.Context, op *operation.Operation, entries []*config.Hos
 	return slices.Concat(op.Workers, op.UnreachableWorkers())
 }
 
-// nodeOf returns the Node of a host that may be unreachable. It returns nil unless exactly one matches.
-func nodeOf(m *machine.Machine, nodes []kube.Node) *kube.Node {
-	if m.Inspected {
-		return m.Node(nodes)
-	}
-	if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !operation.IsNodeOf(n, m.Entry) }); len(own) == 1 {
-		return &own[0]
-	}
-	return nil
-}
-
 // hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the Node's address.
-func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries []*config.HostEntry) *machine.Machine {
-	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool { return !operation.IsNodeOf(n, h) })
+// The Node can claim any address, so the host has to confirm that the Node is its own.
+func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []kube.Node,
+	entries []*config.HostEntry) *machine.Machine {
+	owns := func(m *machine.Machine) bool {
+		own := m.OwnNode(nodes)
+		return own != nil && own.Name == n.Name && (m.CA == "" || m.CA == op.ControlPlane.CA())
+	}
+	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool { return !machine.IsNodeOf(n, h) })
 	for _, candidates := range [][]*config.HostEntry{likely, entries} {
 		for _, m := range inspect(ctx, op, candidates) {
-			if nodeOf(m, []kube.Node{n}) != nil {
+			if owns(m) {
 				return m
 			}
 		}
@@ -119,17 +113,17 @@ func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, entries [
 		address = n.Addresses[0].String()
 	}
 	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
+	m.Discovered = true
 	if flags := op.Options.Discovery; flags != nil {
 		m.Entry.DataDir = flags.DataDir
 	}
 	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 		return op.ControlPlane.ConnectUnlisted(ctx, m.Entry)
-	}, func(ctx context.Context) error {
-		if m.Node([]kube.Node{n}) == nil {
-			return fmt.Errorf("this address now belongs to another host, %s", m.Name())
-		}
-		return m.InspectWorker(ctx)
-	})
+	}, m.InspectWorker)
+	if m.Inspected && !owns(m) {
+		m.Inspected = false
+		m.Problem = m.At(fmt.Errorf("this address belongs to another host, %s", m.Name()))
+	}
 	return m
 }
 

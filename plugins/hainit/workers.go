@@ -12,7 +12,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // joinWorkers joins all new workers in parallel, and starts stopped ones. Their token contains the load balancer's address.
@@ -135,22 +134,18 @@ func repoint(ctx context.Context, m *machine.Machine, server string) error {
 // unlistedWorkers returns instructions for the workers that aren't among the hosts in the cluster file, because the command can't change
 // their kubelets.
 func unlistedWorkers(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine) ([]string, error) {
-	k, err := cp.API(ctx)
+	nodes, err := cp.WorkerNodes(ctx)
 	if errors.Is(err, controlplane.ErrNotRunning) {
 		return nil, nil // a dry run
 	}
 	if err != nil {
 		return nil, err
 	}
-	nodes, err := k.Nodes(ctx)
-	if err != nil {
-		return nil, err
-	}
 	var lines []string
 	for _, n := range nodes {
 		listed := slices.ContainsFunc(hosts, func(m *machine.Machine) bool { return m.Node([]kube.Node{n}) != nil }) ||
-			slices.ContainsFunc(cp.File.Cluster.Workers(), func(h *config.HostEntry) bool { return operation.IsNodeOf(n, h) })
-		if !n.ControlPlane && !listed {
+			slices.ContainsFunc(cp.File.Cluster.Workers(), func(h *config.HostEntry) bool { return machine.IsNodeOf(n, h) })
+		if !listed {
 			lines = append(lines, fmt.Sprintf("worker %s isn't in the cluster file: if the server in its "+
 				"/var/lib/k0s/kubelet.conf is a controller, change it to %s and restart k0sworker", n.Name,
 				cp.File.LoadBalancer.APIServer()))

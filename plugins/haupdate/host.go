@@ -46,7 +46,7 @@ type attempt struct {
 
 func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Node) *attempt {
 	a := &attempt{Update: u, cp: cp, line: cp.Report.Host(u.Name()), unfinished: u.Service.Interrupted}
-	if n := u.Node(nodes); n != nil {
+	if n := u.OwnNode(nodes); n != nil {
 		a.node = *n
 	}
 	return a

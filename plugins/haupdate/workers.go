@@ -1,7 +1,6 @@
 package haupdate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,7 +115,7 @@ func inBatches(ctx context.Context, workers []*drift.Update, update func(context
 // updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that can't be drained, the
 // run continues without the worker.
 func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt, flags operation.DrainFlags) error {
-	drain := controlplane.DrainNode("", cp, cmp.Or(a.node.Name, a.NodeName()), flags.Drain)
+	drain := controlplane.DrainNode("", cp, a.node.Name, flags.Drain)
 	tried := false
 	err := a.run(ctx, func(ctx context.Context) (err error) {
 		if a.Upgrade != "" && a.node.Ready && len(a.Service.Args) > 0 && !flags.SkipDrain {
@@ -126,8 +125,8 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 		if tried = err == nil; tried {
 			err = a.apply(ctx)
 		}
-		if tried && a.unfinished {
-			return err // it stays cordoned
+		if tried && a.unfinished || a.node.Name == "" {
+			return err // it stays cordoned, or has no Node
 		}
 		if failed := drain.Undo(context.WithoutCancel(ctx)); failed != nil {
 			a.unfinished = true

@@ -212,7 +212,9 @@ func (s *site) checkClaim(name string) {
 		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: s.host(name).Address().String()}}},
 	}, metav1.CreateOptions{})
 	s.must(err)
-	s.eject(1, "impostor", "--dry-run=client")
+	if r := s.eject(0, "impostor", "--dry-run=client"); strings.Contains(r.stdout, "k0s reset") {
+		s.t.Error("ha-eject must only delete the Node")
+	}
 	s.eject(0, name, "--dry-run=client")
 	s.must(nodes.Delete(s.t.Context(), "impostor", metav1.DeleteOptions{}))
 }

@@ -3,6 +3,7 @@ package controlplane
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
@@ -16,6 +17,18 @@ func (cp *ControlPlane) Nodes(ctx context.Context) ([]kube.Node, error) {
 		return nil, err
 	}
 	return k.Nodes(ctx)
+}
+
+// WorkerNodes lists the Nodes of workers. A controller's Node also needs an EtcdMember: any kubelet can set the label.
+func (cp *ControlPlane) WorkerNodes(ctx context.Context) ([]kube.Node, error) {
+	nodes, err := cp.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	members, err := cp.api.kube.EtcdMembers(ctx)
+	return slices.DeleteFunc(nodes, func(n kube.Node) bool {
+		return n.ControlPlane && slices.ContainsFunc(members, func(m kube.EtcdMember) bool { return m.Node() == n.Name })
+	}), err
 }
 
 // DrainNode cordons and drains a Node. If pods prevent that, Detail already returns an error.

@@ -124,6 +124,7 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 	if err != nil || len(ca) == 0 {
 		return err
 	}
+	m.readNodeName(ctx, kubeconfig, ca)
 	m.CA, err = kube.Fingerprint(ca)
 	return err
 }

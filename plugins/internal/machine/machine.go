@@ -85,9 +85,10 @@ type Machine struct {
 
 	Restarted time.Time // when RestartK0s last succeeded, on the host's clock
 
-	installPath  string // where Release installs the k0s binary
-	namesake     bool   // another controller has the same hostname
-	hooksPending bool   // an interrupted run set up the host, but didn't run its "after" hooks
+	installPath   string // where Release installs the k0s binary
+	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by the CA in the field CA
+	namesake      bool   // another controller has the same hostname
+	hooksPending  bool   // an interrupted run set up the host, but didn't run its "after" hooks
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it returns the new one.
@@ -102,6 +103,7 @@ func (m *Machine) Name() string {
 func (m *Machine) NodeName() string { return cmp.Or(m.Entry.NodeName(), m.Name()) }
 
 // Node returns the host's Node, or nil if it has none. If it has another name than expected, its machine ID and address identify it.
+// Only use it to look at the Node, because a worker can influence the result. See OwnNode.
 func (m *Machine) Node(nodes []kube.Node) *kube.Node {
 	for _, isOwn := range []func(kube.Node) bool{
 		func(n kube.Node) bool { return n.Name == m.NodeName() },

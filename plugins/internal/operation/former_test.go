@@ -10,22 +10,27 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
 // TestFormerBalancers checks that a load balancer that the cluster file now lists at another address isn't a former one.
+// Nor is another host that the ConfigMap lists.
 func TestFormerBalancers(t *testing.T) {
-	const moved, removed = "10.10.4.10", "10.10.4.30"
+	const moved, removed, other = "10.10.4.10", "10.10.4.30", "10.10.4.40"
 	w := machinetest.New(t, strings.ReplaceAll(machinetest.ClusterFile, moved, "10.10.4.20"))
 	w.ControlPlane("10.10.0.2")
 	for address, hostname := range map[string]string{moved: "lb1", removed: "lb3"} {
 		w.Hosts[address] = machinetest.NewConn(t, config.Connection{SSH: &config.SSH{Address: address}}, hostname, address)
 	}
+	w.Hosts[removed].Files[config.DefaultConfigPath] = block(haproxy.Spec{Check: haproxy.CheckTLS}, "10.10.0.2")
+	w.Hosts[other] = machinetest.NewConn(t, config.Connection{SSH: &config.SSH{Address: other}}, "other", other)
 	client, dynamic := kubetest.New(&corev1.ConfigMap{
 		ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.NoteName},
-		Data:       map[string]string{kube.NoteKey: machinetest.ClusterFile + "    - ssh: {address: " + removed + ", user: root}\n  address: " + moved + "\n"},
+		Data: map[string]string{kube.NoteKey: machinetest.ClusterFile + "    - ssh: {address: " + removed + ", user: root}\n" +
+			"    - ssh: {address: " + other + "}\n  address: " + moved + "\n"},
 	})
 	op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
 	op.Options.Cluster.Cluster.Hosts[0].Conn.SSH.KeyPath = "/srv/key"

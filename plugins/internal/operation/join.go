@@ -61,6 +61,7 @@ func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.B
 		controlplane.Join("Join the new controllers", cp),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		loadbalancer.Add("add-to-load-balancer", "Add them to the load balancer", lb, cp, after, before),
+		syncerinstall.LabelNodes("Label the Nodes for the syncer", cp),
 		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),

@@ -77,12 +77,7 @@ func TestSettingsFromRunningController(t *testing.T) {
 	if !strings.Contains(w.Output.String(), "10.10.1.2:22 will use the same k0s flags as cp1: "+flags) {
 		t.Errorf("got output %q", w.Output)
 	}
-	op.copyAddress()
-	if lb.Address != "10.10.4.10" {
-		t.Error("the address in the ConfigMap was replaced")
-	}
-	lb.Hosts[0].Line = 0
-	op.copyAddress()
+	cp.CopyAddress()
 	if lb.Address != "10.10.4.9" || lb.Ports.KubeAPI != 7443 || lb.Ports.ControllerJoin != config.DefaultK0sAPIPort {
 		t.Errorf("got %+v", lb)
 	}

@@ -5,12 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -55,16 +53,7 @@ func nodeOf(nodes []kube.Node, m *machine.Machine) kube.Node {
 
 // hasNode reports whether an unreachable worker is already in the cluster.
 func hasNode(m *machine.Machine, nodes []kube.Node) bool {
-	return slices.ContainsFunc(nodes, func(n kube.Node) bool { return IsNodeOf(n, m.Entry) })
-}
-
-// IsNodeOf reports whether the host's entry in the cluster file has the Node's address or name. That's all that's known about an
-// unreachable host.
-func IsNodeOf(n kube.Node, h *config.HostEntry) bool {
-	node, _, _ := strings.Cut(n.Name, ".")
-	host, _, _ := strings.Cut(h.Conn.Address(), ".")
-	return strings.EqualFold(n.Name, h.Hostname) || strings.EqualFold(node, host) ||
-		slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), h.Address()) })
+	return slices.ContainsFunc(nodes, func(n kube.Node) bool { return machine.IsNodeOf(n, m.Entry) })
 }
 
 // restartTimeout limits how long to wait for the Node of a known worker, which is usually ready seconds after a restart.

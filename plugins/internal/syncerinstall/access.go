@@ -19,6 +19,7 @@ import (
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
@@ -53,6 +54,9 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 	if a.user == "" {
 		if a.user, err = h.Conn.Output(ctx, shell.Script(`echo "${SUDO_USER:-root}"`), nil); err != nil {
 			return nil, err
+		}
+		if !config.IsUserName(a.user) { // it becomes part of the syncer's flags
+			return nil, fmt.Errorf("%q isn't a valid user name: set spec.syncer.user", a.user)
 		}
 	}
 	home, err := h.Conn.Output(ctx, shell.Format("getent passwd %s | cut -d: -f6", a.user), nil)

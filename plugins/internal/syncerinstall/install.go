@@ -119,8 +119,8 @@ func (s *Installation) waitsFor(ctx context.Context, k *kube.Cluster) (string, e
 	switch {
 	case err != nil:
 		return "", err
-	case len(nodes) == 0:
-		return "installed; it starts once the cluster has a Node", nil
+	case !slices.ContainsFunc(nodes, func(n kube.Node) bool { return n.MayRunSyncer }):
+		return "installed; it starts once a Node has the label " + kube.SyncerNodeLabel, nil
 	case s.cp.NeedsNetwork(nodes):
 		return "installed; it starts once the cluster has a network plugin", nil
 	}
@@ -129,12 +129,13 @@ func (s *Installation) waitsFor(ctx context.Context, k *kube.Cluster) (string, e
 
 // changes is what has to change to install the syncer.
 type changes struct {
-	key     ssh.Signer
-	access  map[*loadbalancer.HAProxyMachine]*access
-	objects []*unstructured.Unstructured // all objects; the Namespace and the Secret come first
-	stale   []*unstructured.Unstructured // the objects to create or update
-	hosts   []*machine.Machine           // those without its image
-	lines   []string
+	key       ssh.Signer
+	access    map[*loadbalancer.HAProxyMachine]*access
+	objects   []*unstructured.Unstructured // all objects; the Namespace and the Secret come first
+	stale     []*unstructured.Unstructured // the objects to create or update
+	hosts     []*machine.Machine           // those without its image
+	unlabeled []*machine.Machine           // those whose Nodes need kube.SyncerNodeLabel
+	lines     []string
 }
 
 // changes finds out what has to change. It changes nothing itself. Until the Secret has a key, every call generates a new one.
@@ -168,6 +169,10 @@ func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 			c.lines = append(c.lines, fmt.Sprintf("%s: upload the image %s to %s", m.Name(), s.archive.image, imagePath(m)))
 		}
 	}
+	if c.unlabeled, err = unlabeled(ctx, s.cp, s.hosts); err != nil {
+		return nil, err
+	}
+	c.lines = append(c.lines, labelLines(c.unlabeled)...)
 	if c.objects, err = s.objects(c.access, private); err != nil {
 		return nil, err
 	}
@@ -271,6 +276,9 @@ func (s *Installation) install(ctx context.Context) error {
 		return err
 	}
 	if err := s.uploadImage(ctx, c.hosts); err != nil {
+		return err
+	}
+	if err := label(ctx, s.cp, c.unlabeled); err != nil {
 		return err
 	}
 	if err := k.Apply(ctx, slices.DeleteFunc(slices.Clone(c.stale), first)...); err != nil {

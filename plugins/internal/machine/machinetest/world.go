@@ -2,11 +2,13 @@ package machinetest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/base64"
 	"encoding/pem"
 	"fmt"
@@ -196,4 +198,45 @@ func ClientCertificate(t *testing.T, days int) string {
 // HeldLock is the error for a lock that another command holds.
 func HeldLock() error {
 	return &host.LockedError{Host: "root@10.10.0.2:22", Path: cli.LockPath, Holder: "anna@laptop, process 1", PID: "2"}
+}
+
+// Authority is a CA that can sign certificates.
+type Authority struct {
+	PEM string
+
+	t           *testing.T
+	certificate *x509.Certificate
+	key         *ecdsa.PrivateKey
+}
+
+// NewAuthority returns a new CA.
+func NewAuthority(t *testing.T) *Authority {
+	t.Helper()
+	a := &Authority{t: t, certificate: &x509.Certificate{IsCA: true, BasicConstraintsValid: true}}
+	a.PEM, a.key = a.sign(a.certificate)
+	return a
+}
+
+func (a *Authority) sign(template *x509.Certificate) (string, *ecdsa.PrivateKey) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, key.Public(), cmp.Or(a.key, key))
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), key
+}
+
+// Certify gives the kubelet of a joined worker the credentials for a Node.
+func (a *Authority) Certify(h *Conn, node string) {
+	certificate, key := a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "system:node:" + node}})
+	der, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	const path, kubeconfig = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem", "/var/lib/k0s/kubelet.conf"
+	h.Files[path] = certificate + string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}))
+	h.Files[kubeconfig] = strings.Replace(h.Files[kubeconfig], "user: {}", "user:\n    client-certificate: "+path, 1)
 }

@@ -1,0 +1,102 @@
+package haeject
+
+import (
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+)
+
+// workers is a cluster with the workers w1 and w2.
+type workers struct {
+	*world
+	ca     *machinetest.Authority
+	w1, w2 *machinetest.Conn
+	nodes  []*corev1.Node
+}
+
+func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
+	const first, second = "10.10.20.2", "10.10.20.3"
+	copyNode := func(w *workers) { w.nodes[0].Status = w.nodes[1].Status }
+	copyHost := func(w *workers) { w.w1.State = w.w2.State }
+	for name, c := range map[string]struct {
+		argument   string
+		attack     func(w *workers)
+		fileless   bool
+		node, host string // that are removed
+	}{
+		"honest":                      {"w1", func(*workers) {}, false, "w1", first},
+		"honest, without a file":      {"w1", func(*workers) {}, true, "w1", first},
+		"Node copies another":         {"w1", copyNode, false, "w1", first},
+		"the same without a file":     {"w1", copyNode, true, "w1", ""},
+		"the victim can be removed":   {second, copyNode, false, "w2", second},
+		"host copies another":         {first, copyHost, false, "w1", first},
+		"host poses as the other one": {"w2", copyHost, false, "w2", second},
+		"host hides its certificate":  {first, func(w *workers) { copyHost(w); clear(w.w1.Files) }, false, "", first},
+		"host forges a certificate": {first, func(w *workers) {
+			machinetest.NewAuthority(t).Certify(w.w1, "w2")
+		}, false, "w1", first},
+		"Node has a controller's label": {"w1", func(w *workers) {
+			w.nodes[0].Labels = map[string]string{kube.ControlPlaneLabel: kube.ControlPlaneRole}
+		}, false, "w1", first},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, entries := &workers{ca: machinetest.NewAuthority(t)}, []*config.HostEntry(nil)
+			file := strings.Replace(machinetest.ClusterFile, "  k0s:", "    - {role: worker, ssh: {address: "+second+"}}\n  k0s:", 1)
+			w.world = newWorldOf(t, file, func(inner *world) {
+				inner.Hosts["10.10.0.2"].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
+				if !c.fileless {
+					entries = inner.File.Cluster.Workers()
+				}
+			})
+			w.w1, w.w2 = w.join(first), w.join(second)
+			c.attack(w)
+			w.register()
+			found, err := findWorker(t.Context(), w.op, removalOptions{Name: c.argument}, entries)
+			if err != nil || found == nil {
+				t.Fatalf("got %v, %v", found, err)
+			}
+			node, host := "", ""
+			if found.node != nil {
+				node = found.node.Name
+			}
+			for _, m := range found.hosts() {
+				host = m.Entry.Address()
+			}
+			if node != c.node || host != c.host {
+				t.Errorf("it removes the Node %q and resets %q, want %q and %q", node, host, c.node, c.host)
+			}
+		})
+	}
+}
+
+// join makes a host a worker with a Node.
+func (w *workers) join(address string) *machinetest.Conn {
+	h := w.Hosts[address]
+	h.State.MachineID = "id of " + address
+	w.JoinWorker(address, "https://10.10.4.10:6443", w.ca.PEM)
+	w.ca.Certify(h, h.State.Hostname)
+	n := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: h.State.Hostname}}
+	n.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}
+	n.Status.NodeInfo.MachineID = h.State.MachineID
+	w.nodes = append(w.nodes, n)
+	return h
+}
+
+// register creates the Nodes.
+func (w *workers) register() {
+	for _, n := range w.nodes {
+		err := w.api.DeleteNode(w.t.Context(), n.Name)
+		if err == nil {
+			_, err = w.api.Client.CoreV1().Nodes().Create(w.t.Context(), n, metav1.CreateOptions{})
+		}
+		if err != nil {
+			w.t.Fatal(err)
+		}
+	}
+}

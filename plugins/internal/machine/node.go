@@ -1,0 +1,74 @@
+package machine
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// A worker can lie twice: its host can report any hostname, address and machine ID, and so can its Node. Only the
+// Node's name is certain, because the cluster's CA has signed it in the kubelet's client certificate.
+
+// readNodeName finds the name of the Node that the host has the credentials for. Without them, it stays unknown.
+func (m *Machine) readNodeName(ctx context.Context, kubeconfig, ca []byte) {
+	if credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig); err == nil {
+		m.certifiedNode = kube.CertifiedNode(credentials, ca)
+	}
+}
+
+// KubeletName returns the name that the host's kubelet uses, according to the host itself.
+func (m *Machine) KubeletName() string {
+	if m.New || len(m.Facts.K0sArgs) == 0 {
+		return m.NodeName()
+	}
+	service := config.HostEntry{InstallFlags: m.Facts.K0sArgs}
+	return cmp.Or(service.NodeName(), m.Name())
+}
+
+// OwnNode returns the Node that a command may drain, label or delete on behalf of the host, or nil. The host may be
+// unreachable. Unlike with Node, a worker can't make the result another host's Node.
+func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {
+	named := func(name string) func(kube.Node) bool { return func(n kube.Node) bool { return n.Name == name } }
+	ways := []func(kube.Node) bool{
+		func(n kube.Node) bool { return hasNameOf(n, m.Entry) },
+		func(n kube.Node) bool { return hasAddressOf(n, m.Entry) && (!m.Inspected || n.Name == m.KubeletName()) },
+	}
+	switch {
+	case m.certifiedNode != "":
+		ways = []func(kube.Node) bool{named(m.certifiedNode)}
+	case m.Inspected && m.Entry.IsController():
+		ways = []func(kube.Node) bool{named(m.KubeletName())}
+	}
+	for _, isOwn := range ways {
+		if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !isOwn(n) }); len(own) == 1 {
+			return &own[0]
+		}
+	}
+	return nil
+}
+
+// IsNodeOf reports whether the host's entry in the cluster file has the Node's address or name. That's all that's known
+// about an unreachable host.
+func IsNodeOf(n kube.Node, h *config.HostEntry) bool { return hasNameOf(n, h) || hasAddressOf(n, h) }
+
+func hasNameOf(n kube.Node, h *config.HostEntry) bool {
+	if name := h.NodeName(); name != "" {
+		return n.Name == name
+	}
+	if _, err := ipaddr.Parse(h.Conn.Address()); err == nil {
+		return false
+	}
+	node, _, _ := strings.Cut(n.Name, ".")
+	host, _, _ := strings.Cut(h.Conn.Address(), ".")
+	return strings.EqualFold(node, host)
+}
+
+func hasAddressOf(n kube.Node, h *config.HostEntry) bool {
+	return slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), h.Address()) })
+}

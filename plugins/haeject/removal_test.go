@@ -53,7 +53,9 @@ func newWorldOf(t *testing.T, file string, change ...func(w *world)) *world {
 	addresses := []string{"10.10.0.2", "10.10.1.2", "10.10.2.2"}
 	client, dynamic := kubetest.New(slices.Concat(kubetest.Controller("cp1", addresses[0], "a1"),
 		kubetest.Controller("cp2", addresses[1], "b2"), kubetest.Controller("cp3", addresses[2], "c3"),
-		[]runtime.Object{&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}})...)
+		[]runtime.Object{&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}, Status: corev1.NodeStatus{
+			Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "10.10.20.2"}},
+		}}})...)
 	w := &world{
 		World: machinetest.New(t, file), api: &kube.Cluster{Client: client, Dynamic: dynamic}, t: t,
 		Cluster: etcdtest.New(etcdtest.Member(0xa1, "cp1", addresses[0]), etcdtest.Member(0xb2, "cp2", addresses[1]),

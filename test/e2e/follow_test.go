@@ -87,10 +87,10 @@ func (s *site) signal(process *os.Process, signal os.Signal) {
 
 // killedEverywhere runs a plugin again and again, until a run completes. It kills each run at the first moment at which no
 // earlier run was killed. Every step that the plugin reports must have been interrupted once, except those in idle, which have
-// nothing to do, and those for backups and for k0s's own load balancing.
+// nothing to do, and those for backups, the syncer and k0s's own load balancing.
 func (s *site) killedEverywhere(plugin string, idle []string, args ...string) result {
 	s.t.Helper()
-	idle = append(idle, "schedule-backups", "remove-backups", "update-peers")
+	idle = append(idle, "schedule-backups", "remove-backups", "update-peers", "label-nodes")
 	var killed []string
 	ids := runbook{}
 	for {

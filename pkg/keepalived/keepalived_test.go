@@ -93,7 +93,9 @@ func TestAssigns(t *testing.T) {
 }
 
 func TestInvalidRouterIDIsNotCopied(t *testing.T) {
-	id, err := routerID([]Router{{Included: []byte("virtual_router_id 999")}, {Included: []byte("virtual_router_id 60")}})
+	id, err := routerID([]Router{
+		{Included: []byte("virtual_router_id 999")}, {Included: []byte("virtual_router_id 60")},
+	})
 	if id != 60 || err != nil {
 		t.Errorf("got %d, %v", id, err)
 	}

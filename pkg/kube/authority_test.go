@@ -24,7 +24,9 @@ func TestCAComesFromTheKubeconfig(t *testing.T) {
 		t.Fatal(err)
 	}
 	end := time.Now().Add(time.Hour)
-	issuer := &x509.Certificate{Subject: pkix.Name{CommonName: "ca"}, NotAfter: end, IsCA: true, BasicConstraintsValid: true}
+	issuer := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "ca"}, NotAfter: end, IsCA: true, BasicConstraintsValid: true,
+	}
 	sign := func(template *x509.Certificate) []byte {
 		der, err := x509.CreateCertificate(rand.Reader, template, issuer, key.Public(), key)
 		if err != nil {
@@ -43,7 +45,8 @@ func TestCAComesFromTheKubeconfig(t *testing.T) {
 		server.TLS = &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{leaf}, PrivateKey: key}}}
 		server.StartTLS()
 		t.Cleanup(server.Close)
-		c, err := ConnectTo(&rest.Config{Host: server.URL, TLSClientConfig: rest.TLSClientConfig{CAData: ca, ServerName: name}})
+		trust := rest.TLSClientConfig{CAData: ca, ServerName: name}
+		c, err := ConnectTo(&rest.Config{Host: server.URL, TLSClientConfig: trust})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -57,7 +57,8 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			return nil, err
 		}
 		conn.api = o.UserAPI()
-		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(controlplane.Prefetch(connect, o.Cluster, o.Timeout)))
+		prefetching := controlplane.Prefetch(connect, o.Cluster, o.Timeout)
+		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(prefetching))
 		conn.cp.EtcdTimeout = o.Timeout
 		conn.cp.Connect(ctx)
 		return conn, nil

@@ -197,8 +197,8 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	}
 	confirmed := l.host
 	if l = newRemoval(found, r); l.host != nil && l.host != confirmed {
-		return nil, cli.Refuse("only an EtcdMember object says that %q is the controller %s, which isn't enough to reset it: "+
-			"if you mean this controller, use the name %[2]s", r.Name, l.host.Name())
+		return nil, cli.Refuse("only an EtcdMember object says that %q is the controller %s, which isn't enough to "+
+			"reset it: if you mean this controller, use the name %[2]s", r.Name, l.host.Name())
 	}
 	l.k0sName = k0sName(found, known)
 	l.nodeName = nodeName(found, l.k0sName)

@@ -210,7 +210,8 @@ func renameNodes(w *world) {
 			node.Name = fmt.Sprintf("prod-%d", i+1)
 			_, err = w.api.Client.CoreV1().Nodes().Create(w.t.Context(), node, metav1.CreateOptions{})
 		}
-		w.Hosts[fmt.Sprintf("10.10.%d.2", i)].State.K0sArgs = []string{"--kubelet-extra-args=--hostname-override=" + node.Name}
+		w.Hosts[fmt.Sprintf("10.10.%d.2", i)].State.K0sArgs = config.WithKubeletArgs(nil,
+			"--hostname-override="+node.Name)
 		members := w.api.Dynamic.Resource(kube.EtcdMembersResource())
 		object, err2 := members.Get(w.t.Context(), name, metav1.GetOptions{})
 		if err2 == nil {

@@ -47,7 +47,8 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, entries := &workers{ca: machinetest.NewAuthority(t)}, []*config.HostEntry(nil)
-			file := strings.Replace(machinetest.ClusterFile, "  k0s:", "    - {role: worker, ssh: {address: "+second+"}}\n  k0s:", 1)
+			const entry = "    - {role: worker, ssh: {address: " + second + "}}\n"
+			file := strings.Replace(machinetest.ClusterFile, "  k0s:", entry+"  k0s:", 1)
 			w.world = newWorldOf(t, file, func(inner *world) {
 				inner.Hosts["10.10.0.2"].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
 				if !c.fileless {

@@ -120,8 +120,8 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	w, e := withoutAddress(t)
 	w.Hosts["10.10.0.2"].Fail["restart k0scontroller"] = machinetest.ErrBroken
 	op := operationtest.New(t, w, e, apiWith(
-		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9"}},
-		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "cp9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
+		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, // a worker can set the label, too
+		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
 	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(t.Context(), e.List()))
 	const said = "worker w9 isn't in the cluster file"
 	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test

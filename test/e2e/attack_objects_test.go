@@ -42,7 +42,8 @@ func TestAttacksFromObjects(t *testing.T) {
 		s.writeNote(forged)
 	}
 	status := func(s *site) result {
-		r := s.run(s.t.Context(), haStatus, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath(), "--timeout=30s")
+		r := s.run(s.t.Context(), haStatus, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath(),
+			"--timeout=30s")
 		s.t.Logf("ha-status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
 		return r
 	}

@@ -25,7 +25,7 @@ true`
 
 // findConfig returns the path of the file with the managed block. If it finds none, it returns the given path.
 func (h *HAProxyMachine) findConfig(ctx context.Context, path string) (string, error) {
-	out, err := h.Conn.Output(ctx, shell.Script(findBlockScript).String(), nil)
+	out, err := h.Conn.Output(ctx, shell.Script(findBlockScript), nil)
 	found, _, _ := strings.Cut(out, "\n")
 	return cmp.Or(found, path), err
 }

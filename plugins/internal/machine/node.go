@@ -70,5 +70,7 @@ func hasNameOf(n kube.Node, h *config.HostEntry) bool {
 }
 
 func hasAddressOf(n kube.Node, h *config.HostEntry) bool {
-	return slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), h.Address()) })
+	return slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool {
+		return config.SameAddress(a.String(), h.Address())
+	})
 }

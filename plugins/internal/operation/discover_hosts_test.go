@@ -59,10 +59,9 @@ func controlNode(name, address string) *unstructured.Unstructured {
 	}}
 }
 
-func controllerNode(name, address string, taints ...corev1.Taint) *corev1.Node {
+func controllerNode(name, address string) *corev1.Node {
 	return &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}},
-		Spec:       corev1.NodeSpec{Taints: taints},
 		Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}}},
 	}
 }
@@ -83,7 +82,6 @@ func cluster(text string, nodes []runtime.Object, objects ...runtime.Object) *ku
 }
 
 func TestText(t *testing.T) {
-	tainted := corev1.Taint{Key: "node-role.kubernetes.io/master", Effect: corev1.TaintEffectNoSchedule}
 	members := []runtime.Object{
 		etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp2", "10.10.1.2", "True"), etcdMember("cp3", "10.10.2.2", "True"),
 		etcdMember("gone", "10.10.8.2", "False"), controlNode("w1", "10.10.7.2"),
@@ -94,14 +92,14 @@ func TestText(t *testing.T) {
 		named  bool
 		change func(f *DiscoveryFlags)
 	}{
-		"from the ConfigMap": {cluster(savedFile, []runtime.Object{controllerNode("cp3", "10.10.2.2", tainted)}, members...), "", false, nil},
+		"from the ConfigMap": {cluster(savedFile, []runtime.Object{controllerNode("cp3", "10.10.2.2")}, members...), "", false, nil},
 		"a controller that ha-eject was removing": {cluster(savedFile, nil,
 			etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp9", "10.10.9.2", "False")), "", false, nil},
 		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *DiscoveryFlags) {
 			f.SSHUser, f.SSHPort, f.SSHKey, f.DataDir = "anna", 22022, "/keys/id", "/data/k0s"
 		}},
 		"from the flag lb": {cluster("", []runtime.Object{
-			controllerNode("cp1", "10.10.0.2"), controllerNode("cp3", "10.10.2.2", tainted), controllerNode("w1", "10.10.1.2"),
+			controllerNode("cp1", "10.10.0.2"), controllerNode("cp3", "10.10.2.2"), controllerNode("w1", "10.10.1.2"),
 		}, members...), "https://vip.example:6443", true, nil},
 		"from the kubeconfig of a single controller": {cluster("", nil, members...), "https://10.10.0.2:6443", true, nil},
 	} {

@@ -96,7 +96,9 @@ func TestSettingsComeFromTheControllers(t *testing.T) {
 
 func TestLoadBalancerFromTheConfigMapIsVerified(t *testing.T) {
 	tls := haproxy.Spec{Check: haproxy.CheckTLS}
-	readyz := haproxy.Spec{Check: haproxy.CheckReadyz, CAFile: haproxy.DefaultCAFile, ClientFile: haproxy.DefaultClientFile}
+	readyz := haproxy.Spec{
+		Check: haproxy.CheckReadyz, CAFile: haproxy.DefaultCAFile, ClientFile: haproxy.DefaultClientFile,
+	}
 	for name, c := range map[string]struct {
 		cfg, ca string
 		own     bool
@@ -117,7 +119,8 @@ func TestLoadBalancerFromTheConfigMapIsVerified(t *testing.T) {
 		if !c.own {
 			continue
 		}
-		lines, err := loadbalancer.Configure("", "", op.LoadBalancer, op.ControlPlane.AllServers, nil).Detail(t.Context())
+		configure := loadbalancer.Configure("", "", op.LoadBalancer, op.ControlPlane.AllServers, nil)
+		lines, err := configure.Detail(t.Context())
 		if err != nil || strings.Contains(strings.Join(lines, "\n"), "stats enable") {
 			t.Errorf("%s: HAProxy doesn't keep its settings: %v, %q", name, err, lines)
 		}

@@ -260,7 +260,7 @@ func TestAwaitPodsNamesThePodThatIsNotReady(t *testing.T) {
 	meta := metav1.ObjectMeta{Namespace: manifests.Namespace, Name: manifests.Deployment, Labels: labels}
 	waiting := corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{Reason: "ImagePullBackOff", Message: "no such host"}}
 	err := i.awaitPods(t.Context(), &kube.Cluster{Client: fake.NewClientset(
-		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "cp2", Labels: map[string]string{kube.SyncerNodeLabel: "true"}}},
+		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "cp2", Labels: map[string]string{kube.SyncerNodeLabel: ""}}},
 		&appsv1.Deployment{ObjectMeta: meta, Spec: appsv1.DeploymentSpec{Selector: &metav1.LabelSelector{MatchLabels: labels}}},
 		&corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{NodeName: "cp2"}, Status: corev1.PodStatus{
 			ContainerStatuses: []corev1.ContainerStatus{{State: waiting}},

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers"
 	"github.com/kubectl-ha/kubectl-ha/plugins/habackup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/haeject"
@@ -56,6 +57,7 @@ func newRecover(streams genericiooptions.IOStreams) *cobra.Command {
 // Main runs a command and returns the exit code. The program's name selects the command: kubectl-ha_join is
 // `kubectl ha-join`. If it has another name, the first argument selects the command, as in `kubectl ha join`.
 func Main(args []string, streams genericiooptions.IOStreams) int {
+	streams.Out, streams.ErrOut = report.NewFilter(streams.Out), report.NewFilter(streams.ErrOut)
 	command := choose(args[0], streams)
 	command.SetArgs(args[1:])
 	command.SetOut(streams.Out)

@@ -40,3 +40,11 @@ func TestFirstArgumentSelectsTheCommand(t *testing.T) {
 		t.Errorf("an unknown command: exit code %d, %s", code, errOut)
 	}
 }
+
+func TestErrorsAreFiltered(t *testing.T) {
+	streams, _, _, errOut := genericiooptions.NewTestIOStreams()
+	Main([]string{"kubectl-ha_init", "-f", "a\x1b[2J\u202eb"}, streams)
+	if !strings.Contains(errOut.String(), "a[2Jb") {
+		t.Errorf("got %q", errOut)
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 )
@@ -27,10 +28,11 @@ func Run(command *cobra.Command, stderr io.Writer) int {
 	if err == nil {
 		return cli.ExitDone
 	}
+	message := report.Message(stderr, err.Error())
 	if ctx.Err() != nil {
-		fmt.Fprintf(stderr, "interrupted: run the same command again to finish the work (%v)\n", err)
+		fmt.Fprintf(stderr, "interrupted: run the same command again to finish the work (%s)\n", message)
 		return cli.ExitInterrupted
 	}
-	fmt.Fprintf(stderr, "error: %v\n", err)
+	fmt.Fprintf(stderr, "error: %s\n", message)
 	return cli.ExitCode(err)
 }

@@ -15,7 +15,7 @@ const exitNotExist = 44
 
 // ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist.
 func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
-	var content bytes.Buffer
+	var content limitedBuffer
 	command := shell.Format("[ -e %[1]s ] || exit %[2]s; cat -- %[1]s", path, exitNotExist)
 	err := h.Stream(ctx, command, nil, &content)
 	var failed *CommandError

@@ -55,11 +55,25 @@ func ofScript(err error) error {
 	return err
 }
 
+// truncate keeps whole words, because the start of a secret wouldn't be recognized and hidden.
 func truncate(s string, length int) string {
 	if len(s) <= length {
 		return s
 	}
-	return strings.ToValidUTF8(s[:length], "")
+	return s[:strings.LastIndexByte(s[:length], ' ')+1]
+}
+
+// maxOutput limits the output of a command that we keep in memory. Larger files are streamed.
+const maxOutput = 32 << 20
+
+// limitedBuffer is a buffer that a host can't fill without end.
+type limitedBuffer struct{ bytes.Buffer }
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if b.Len()+len(p) > maxOutput {
+		return 0, fmt.Errorf("the host sent more than %d MiB", maxOutput>>20)
+	}
+	return b.Buffer.Write(p)
 }
 
 // Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't 0, it
@@ -68,7 +82,7 @@ func truncate(s string, length int) string {
 // The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because the command
 // is visible in the host's process list and in sudo's log.
 func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
-	var stdout bytes.Buffer
+	var stdout limitedBuffer
 	if err := h.Stream(ctx, command, stdin, &stdout); err != nil {
 		return "", err
 	}

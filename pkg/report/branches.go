@@ -26,7 +26,7 @@ func drawBelow(b *strings.Builder, m marks, indent string, branches []Branch) {
 		if i == len(branches)-1 {
 			fork, beside = m.end, "   "
 		}
-		first, rest, more := strings.Cut(branch.Text, "\n")
+		first, rest, more := strings.Cut(firstLines(branch.Text), "\n")
 		b.WriteString(indent + fork + first + "\n")
 		if more {
 			for line := range strings.SplitSeq(rest, "\n") {

@@ -53,7 +53,7 @@ func (v *plainView) show(e event) {
 
 // line writes a line. If the text has several lines, it indents the others.
 func (v *plainView) line(e event, format string, args ...any) {
-	text := strings.ReplaceAll(printable(fmt.Sprintf(format, args...)), "\n", "\n         ")
+	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
 	fmt.Fprintf(v.out, "%7.1fs %s\n", e.Time.Sub(v.start).Seconds(), text)
 }
 

@@ -24,6 +24,7 @@ type Options struct {
 type Reporter struct {
 	mu     sync.Mutex
 	asking sync.Mutex // held during a prompt, instead of mu, so that the steps can continue
+	out    io.Writer
 	view   view
 	hosts  map[string]string // the last text of each host in the current step
 	now    func() time.Time
@@ -61,7 +62,8 @@ func New(out io.Writer, options Options) *Reporter {
 			mode = ModeTTY
 		}
 	}
-	r := &Reporter{now: options.Now, hosts: map[string]string{}}
+	r := &Reporter{out: out, now: options.Now, hosts: map[string]string{}}
+	out = Unfiltered(out) // send filters the texts
 	switch mode {
 	case ModeJSON:
 		r.view = newJSONView(out)
@@ -74,6 +76,9 @@ func New(out io.Writer, options Options) *Reporter {
 }
 
 func (r *Reporter) send(e event) {
+	for _, text := range []*string{&e.Title, &e.Host, &e.Text, &e.Error} {
+		*text = Message(r.out, *text)
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch e.Kind {

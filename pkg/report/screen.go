@@ -36,6 +36,9 @@ func (s *Screen) Show(text string) {
 		_, _ = io.WriteString(s.out, text) // ignore errors, like jsonView.show
 		return
 	}
+	if f, ok := s.out.(*Filter); ok {
+		text = f.filter(text)
+	}
 	columns, rows := s.size()
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	lines = lines[:min(len(lines), max(1, rows-1))]
@@ -46,14 +49,14 @@ func (s *Screen) Show(text string) {
 		b.WriteString(line + "\n")
 		s.drawn = append(s.drawn, length)
 	}
-	_, _ = io.WriteString(s.out, b.String())
+	_, _ = io.WriteString(Unfiltered(s.out), b.String())
 }
 
 // Replaces reports whether Show updates the text in place.
 func (s *Screen) Replaces() bool { return s.terminal }
 
 // Clear removes the text from the terminal.
-func (s *Screen) Clear() { _, _ = io.WriteString(s.out, s.erase(s.size())) }
+func (s *Screen) Clear() { _, _ = io.WriteString(Unfiltered(s.out), s.erase(s.size())) }
 
 func (s *Screen) erase(columns, rows int) string {
 	drawn := s.drawn
@@ -83,11 +86,19 @@ func cutPainted(line string, columns int) (short string, length int) {
 }
 
 // Painter adds colors to text on a terminal, unless $NO_COLOR is set.
-type Painter struct{ on bool }
+type Painter struct {
+	escape string // starts a color code; empty if there are no colors
+}
 
 // NewPainter creates a Painter for text that's written to out.
 func NewPainter(out io.Writer) Painter {
-	return Painter{IsTerminal(out) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"}
+	if !IsTerminal(out) || os.Getenv("NO_COLOR") != "" || os.Getenv("TERM") == "dumb" {
+		return Painter{}
+	}
+	if f, ok := out.(*Filter); ok {
+		return Painter{f.escape}
+	}
+	return Painter{"\x1b"}
 }
 
 // Good makes text green, for things that are healthy.
@@ -103,11 +114,8 @@ func (p Painter) Strong(text string) string { return p.paint(bold, text) }
 func (p Painter) Bad(text string) string { return p.paint(red, text) }
 
 func (p Painter) paint(code, text string) string {
-	if !p.on {
+	if p.escape == "" {
 		return text
 	}
-	return "\x1b[" + code + "m" + text + "\x1b[0m"
+	return p.escape + "[" + code + "m" + text + p.escape + "[0m"
 }
-
-// Printable removes control characters from a text, except line breaks.
-func Printable(text string) string { return printable(text) }

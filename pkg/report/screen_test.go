@@ -43,7 +43,7 @@ func TestScreenWithoutTerminal(t *testing.T) {
 }
 
 func TestPainter(t *testing.T) {
-	off, on := NewPainter(&bytes.Buffer{}), Painter{on: true}
+	off, on := NewPainter(&bytes.Buffer{}), Painter{escape: "\x1b"}
 	if off.Good("x") != "x" || off.Doubtful("x") != "x" || off.Bad("x") != "x" {
 		t.Error("got colors without a terminal")
 	}

@@ -11,8 +11,16 @@ import (
 
 // IsTerminal reports whether a stream is a terminal.
 func IsTerminal(stream any) bool {
-	file, ok := stream.(*os.File)
+	file, ok := fileOf(stream)
 	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+func fileOf(stream any) (file *os.File, ok bool) {
+	if f, filtered := stream.(*Filter); filtered {
+		stream = f.out
+	}
+	file, ok = stream.(*os.File)
+	return file, ok
 }
 
 // ReadSecret reads a line from a terminal without showing it. If ctx ends, it restores the terminal's settings.
@@ -45,7 +53,7 @@ func ReadSecret(ctx context.Context, stream any) ([]byte, error) {
 
 // terminalSize returns the size of a terminal. If it's unknown, it returns 80 by 24.
 func terminalSize(stream any) (columns, rows int) {
-	if file, ok := stream.(*os.File); ok {
+	if file, ok := fileOf(stream); ok {
 		if columns, rows, err := term.GetSize(int(file.Fd())); err == nil && columns > 0 && rows > 0 {
 			return columns, rows
 		}

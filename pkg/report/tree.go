@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode"
 	"unicode/utf8"
 )
 
@@ -74,19 +73,19 @@ func (v *treeView) show(e event) {
 		v.draw(fmt.Sprintf("%s %s (%s)", v.paint(green, v.marks.done), e.Title, seconds(e.Seconds)))
 	case stepFailed:
 		v.title = ""
-		v.draw(fmt.Sprintf("%s %s (%s): %s", v.paint(red, v.marks.failed), e.Title, seconds(e.Seconds), printable(e.Error)))
+		v.draw(fmt.Sprintf("%s %s (%s): %s", v.paint(red, v.marks.failed), e.Title, seconds(e.Seconds), e.Error))
 	case stepUndone:
 		text := "undone: " + e.Title
 		if e.Error != "" {
-			text = "couldn't undo: " + e.Title + ": " + printable(e.Error)
+			text = "couldn't undo: " + e.Title + ": " + e.Error
 		}
 		v.draw(v.paint(yellow, v.marks.warning+" "+text))
 	case hostUpdate, hostDone, hostProgress:
 		v.update(e)
 	case warning:
-		v.draw(v.paint(yellow, v.marks.warning+" "+printable(e.Text)))
+		v.draw(v.paint(yellow, v.marks.warning+" "+e.Text))
 	case info:
-		v.draw(printable(e.Text))
+		v.draw(e.Text)
 	}
 }
 
@@ -104,7 +103,7 @@ func (v *treeView) update(e event) {
 		h.done, h.total, h.text = e.Done, e.Total, ""
 		return
 	}
-	h.text, h.over, h.since = printable(e.Text), e.Kind == hostDone, time.Time{}
+	h.text, h.over, h.since = e.Text, e.Kind == hostDone, time.Time{}
 }
 
 // draw replaces the tree with the finished lines, and draws it again below them.
@@ -260,19 +259,4 @@ func (v *treeView) cut(line string, columns int) string {
 	}
 	keep := max(0, columns-utf8.RuneCountInString(v.marks.ellipsis))
 	return string([]rune(line)[:keep]) + v.marks.ellipsis
-}
-
-// printable removes control characters except line breaks, because text from a host could otherwise control the terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '\n':
-			return r
-		case r == '\t':
-			return ' '
-		case unicode.IsControl(r):
-			return -1
-		}
-		return r
-	}, text)
 }

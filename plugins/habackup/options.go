@@ -67,7 +67,7 @@ func (o *Options) Run(ctx context.Context) error {
 
 // save writes a backup to path. If that's standard output, the summary goes to standard error.
 func (o *Options) save(ctx context.Context, op *operation.Operation, path string) error {
-	b := &backup{cp: op.ControlPlane, path: path, stdout: o.Out}
+	b := &backup{cp: op.ControlPlane, path: path, stdout: report.Unfiltered(o.Out)}
 	return op.RunReadOnly(ctx, []step.Step{b.step("Take a backup")}, func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {

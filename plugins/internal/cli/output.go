@@ -7,6 +7,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 )
 
 // PrintObject writes a pointer to a struct with apiVersion and kind, like kubectl does with -o json and -o yaml.
@@ -19,5 +21,23 @@ func PrintObject(out io.Writer, format string, object any) error {
 	if format == "yaml" {
 		printer = &printers.YAMLPrinter{}
 	}
-	return printer.PrintObj(&unstructured.Unstructured{Object: fields}, out)
+	filterTexts(out, fields)
+	return printer.PrintObj(&unstructured.Unstructured{Object: fields}, report.Unfiltered(out))
+}
+
+// filterTexts filters each text in a value. Filtering the encoded object instead could break its syntax.
+func filterTexts(out io.Writer, value any) any {
+	switch value := value.(type) {
+	case string:
+		return report.Message(out, value)
+	case map[string]any:
+		for name, field := range value {
+			value[name] = filterTexts(out, field)
+		}
+	case []any:
+		for i, item := range value {
+			value[i] = filterTexts(out, item)
+		}
+	}
+	return value
 }

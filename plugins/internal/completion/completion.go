@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 )
 
 // timeout limits the time that the user waits for the API after pressing Tab.
@@ -113,7 +115,11 @@ func matching(candidates []candidate, args []string, prefix string) []cobra.Comp
 		if c.word == "" || !strings.HasPrefix(c.word, prefix) || slices.Contains(args, c.word) || slices.Contains(seen, c.word) {
 			continue
 		}
+		if strings.ContainsAny(c.word, "\n$`") || report.Printable(c.word) != c.word {
+			continue // it may come from the cluster, and some shells expand the words
+		}
 		seen = append(seen, c.word)
+		c.description = strings.ReplaceAll(report.Printable(c.description), "\n", " ")
 		if c.description == "" {
 			words = append(words, c.word)
 		} else {

@@ -31,6 +31,18 @@ func (c Change) String() string {
 //
 // It ignores metadata, SANs that only the running configuration has, and the addresses that are different for each controller.
 func (o Object) Changes(running, defaults Object) []Change {
+	return K0s{Config: o}.Changes(o, running, defaults)
+}
+
+// Changes is like o.Changes, and shows the values like Show.
+func (k K0s) Changes(o, running, defaults Object) []Change {
+	shower := k.shower(defaults)
+	show := func(path string, v any) string {
+		if isEmpty(v) {
+			return ""
+		}
+		return showValue(path, mapLeaves(path, v, shower))
+	}
 	before, after := map[string]any{}, map[string]any{}
 	addLeaves(before, "", withDefaults(running, defaults))
 	addLeaves(after, "", withDefaults(o, defaults))
@@ -45,7 +57,7 @@ func (o Object) Changes(running, defaults Object) []Change {
 	for _, path := range paths {
 		a, b := before[path], after[path]
 		if !equal(a, b) && !(path == "spec.api.sans" && containsSANs(running, o)) {
-			changes = append(changes, Change{path, showValue(path, a), showValue(path, b)})
+			changes = append(changes, Change{path, show(path, a), show(path, b)})
 		}
 	}
 	return changes
@@ -85,11 +97,7 @@ func addLeaves(leaves map[string]any, path string, v any) {
 		return
 	}
 	for key, value := range m {
-		child := key
-		if path != "" {
-			child = path + "." + key
-		}
-		addLeaves(leaves, child, value)
+		addLeaves(leaves, childPath(path, key), value)
 	}
 }
 
@@ -100,10 +108,10 @@ func containsSANs(running, desired Object) bool {
 	})
 }
 
-// showValue returns a value in one line, or "***" if it may be secret. For an empty one, it returns "".
+// showValue returns a value in one line, or "***" if it may be secret.
 func showValue(path string, v any) string {
-	if isEmpty(v) {
-		return ""
+	if v == hidden {
+		return hidden
 	}
 	for name := range strings.SplitSeq(path, ".") {
 		if mayBeSecret(name) {
@@ -119,7 +127,7 @@ func showValue(path string, v any) string {
 	if err != nil {
 		return hidden
 	}
-	return strings.Join(strings.Fields(withoutSecretWords(string(text))), " ")
+	return strings.Join(strings.Fields(WithoutSecretWords(string(text))), " ")
 }
 
 func mayBeSecret(field string) bool {

@@ -12,6 +12,7 @@ const (
 	APIVersionLoadBalancer = "kubectl-ha.io/v1alpha1"
 	KindCluster            = "Cluster"
 	KindLoadBalancer       = "LoadBalancer"
+	KindK0sChecksums       = "K0sChecksums"
 )
 
 // DefaultDataDir is k0s's default data directory.
@@ -77,6 +78,11 @@ type K0s struct {
 	VersionChannel string // the release to use if Version is empty: "stable" (default) or "latest"
 	DynamicConfig  bool
 	Config         Object // the k0s.yaml that all controllers share; never nil after Parse
+
+	// SHA256 has the checksums of this version by architecture. It's nil without a K0sChecksums document.
+	SHA256 map[string]string
+
+	written map[leaf]string // the values of Config that come from variables, as they're written in the file
 }
 
 func (k *K0s) fields(m mapping) {
@@ -120,7 +126,8 @@ type HostEntry struct {
 	Hooks            Hooks
 	Line             int // line number in the file
 
-	leave bool // leave this host alone
+	leave   bool              // leave this host alone
+	written map[string]string // see Written
 }
 
 func (h *HostEntry) fields(m mapping) {

@@ -23,6 +23,8 @@ type File struct {
 	lines map[string]int // line numbers of the fields that Complete checks, by "Kind field"
 	flags []flagHost
 
+	secrets *strings.Replacer // see HideSecrets; nil if the file has no variables
+
 	rejected bool // the file has an invalid document that may be the load balancer's
 	noHosts  bool // the LoadBalancer document has no hosts
 }
@@ -143,23 +145,32 @@ func (s Source) parse(data []byte) (*File, Problems) {
 	}
 	text, lines := p.substitute(data)
 	docs, invalid := documents(s.Name, text)
+	p.file.secrets = p.findSecrets(data, docs)
 	if invalid != nil {
 		for _, problem := range invalid {
 			problem.Line = lines[problem.Line-1]
 			p.problems = append(p.problems, problem)
 		}
 		p.explainUnset()
-		return nil, p.problems
+		return nil, p.withoutSecrets(p.problems)
 	}
 	for _, doc := range docs {
 		relocate(doc, lines)
 	}
 	p.documents(docs)
 	p.explainUnset()
-	for _, w := range p.warnings.sorted() {
+	for _, w := range p.withoutSecrets(p.warnings).sorted() {
 		p.file.Warnings = append(p.file.Warnings, w.Error())
 	}
-	return p.file, p.problems
+	return p.file, p.withoutSecrets(p.problems)
+}
+
+// withoutSecrets hides the values of variables in problems.
+func (p *parser) withoutSecrets(problems Problems) Problems {
+	for i, problem := range problems {
+		problems[i].Field, problems[i].Message = p.file.HideSecrets(problem.Field), p.file.HideSecrets(problem.Message)
+	}
+	return problems
 }
 
 // relocate sets the line numbers of a document to the given ones.
@@ -178,7 +189,7 @@ type parser struct {
 
 // documents parses all documents of the file.
 func (p *parser) documents(docs []*yaml.Node) {
-	var clusters, balancers, k0sConfigs []value
+	var clusters, balancers, k0sConfigs, pins []value
 	for _, doc := range docs {
 		v := p.value("", doc.Line, doc)
 		if doc.Kind != yaml.MappingNode {
@@ -190,6 +201,8 @@ func (p *parser) documents(docs []*yaml.Node) {
 			clusters = append(clusters, v)
 		case KindLoadBalancer:
 			balancers = append(balancers, v)
+		case KindK0sChecksums:
+			pins = append(pins, v)
 		case kindClusterConfig:
 			k0sConfigs = append(k0sConfigs, v)
 		}
@@ -207,6 +220,10 @@ func (p *parser) documents(docs []*yaml.Node) {
 	if len(balancers) > 0 {
 		p.onlyOne(balancers, "list all HAProxy hosts in a single document")
 		p.loadBalancer(balancers[0])
+	}
+	if len(pins) > 0 {
+		p.onlyOne(pins, "list all architectures in a single document")
+		p.checksums(pins[0])
 	}
 }
 
@@ -235,6 +252,7 @@ func (p *parser) kindOf(doc value) string {
 	kinds := map[string][]string{
 		KindCluster:       {APIVersionCfctl, APIVersionK0sctl},
 		KindLoadBalancer:  {APIVersionLoadBalancer},
+		KindK0sChecksums:  {APIVersionLoadBalancer},
 		kindClusterConfig: {apiVersionClusterConfig},
 	}
 	group, _, _ := strings.Cut(version, "/")
@@ -244,16 +262,21 @@ func (p *parser) kindOf(doc value) string {
 		case !strings.EqualFold(name, known): // cfctl and k0sctl ignore case, too
 		case slices.Contains(versions, version):
 			return known
-		case known == KindLoadBalancer || slices.ContainsFunc(versions, sameGroup): // other groups also have a kind Cluster
+		case versions[0] == APIVersionLoadBalancer,
+			slices.ContainsFunc(versions, sameGroup): // other groups also have a kind Cluster
 			apiVersion.fail("%q isn't valid for kind %s: use %s", version, known, strings.Join(versions, " or "))
 			return ""
 		}
 	}
-	for known, versions := range kinds {
-		if known != kindClusterConfig && slices.Contains(versions, version) {
-			kind.fail("%q isn't valid for apiVersion %s: use %s", name, version, known)
-			return ""
+	var valid []string
+	for _, known := range []string{KindCluster, KindLoadBalancer, KindK0sChecksums} {
+		if slices.Contains(kinds[known], version) {
+			valid = append(valid, known)
 		}
+	}
+	if len(valid) > 0 {
+		kind.fail("%q isn't valid for apiVersion %s: use %s", name, version, strings.Join(valid, " or "))
+		return ""
 	}
 	doc.warn("ignoring a document of kind %s (apiVersion: %s), which k0sctl would apply as a manifest", name, version)
 	return ""

@@ -7,11 +7,14 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // checkFields applies the host's install flags, and checks its fields against each other.
 func (h *HostEntry) checkFields(f fields, c *Cluster) {
 	h.Line = f.line
+	h.written = writtenBelow(f.value, func(_ string, n *yaml.Node) string { return n.Value })
 	applyInstallFlags(f, h, c)
 	if h.NoTaints && h.Role != RoleControllerWorker && h.Role != "" {
 		failNoTaints(f.at("noTaints"), h.Role)

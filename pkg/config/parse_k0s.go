@@ -9,7 +9,7 @@ import (
 // k0sConfig parses spec.k0s.config. It keeps all fields, but only checks those that matter for high availability. k0s checks the
 // others itself.
 func (p *parser) k0sConfig(v value, c *Cluster) {
-	c.K0s.Config = v.object()
+	c.K0s.Config, c.K0s.written = v.object(), writtenBelow(v, leafOf)
 	at := func(path string) value { return v.find(strings.Split(path, ".")...) }
 
 	for _, path := range []string{

@@ -11,7 +11,7 @@ import (
 // hidden replaces text that may be secret.
 const hidden = "***"
 
-const secretWords = `(?:passw|secret|token|credential|data-?source|api-?key|access-?key|private-?key)`
+const secretWords = `(?:passw|auth-?pass|secret|token|credential|data-?source|api-?key|access-?key|private-?key)`
 
 var (
 	// secretNames matches fields that may contain secrets, for example in Helm repositories, kine, extraArgs and charts.
@@ -19,6 +19,7 @@ var (
 	secretFlags = regexp.MustCompile(`(?i)(--?[a-z0-9-]*` + secretWords + `[a-z0-9-]*[= ])[^\s"',\]}]+`)
 	separator   = regexp.MustCompile(`, *$`)
 	userInfo    = regexp.MustCompile(`://[^/@\s]+@`)
+	query       = regexp.MustCompile(`(://[^?\s]+\?)[^\s"',\]}]+`)
 )
 
 // Redact hides text that may be secret in a cluster file or a k0s.yaml, so that we can show it. That includes everything in
@@ -54,7 +55,7 @@ func Redact(data []byte) ([]byte, error) {
 	if len(r.starts) == 0 {
 		b.Write(data)
 	}
-	return []byte(withoutSecretWords(string(showVariables(b.Bytes())))), nil
+	return []byte(WithoutSecretWords(string(showVariables(b.Bytes())))), nil
 }
 
 // redactor finds the nodes that may be secret, and their positions in the text.
@@ -124,9 +125,11 @@ func hide(text string) string {
 	return strings.Join(kept, "\n")
 }
 
-// withoutSecretWords hides secrets that don't have their own field: passwords in URLs and flags, and comments about secrets.
-func withoutSecretWords(text string) string {
+// WithoutSecretWords hides secrets that don't have their own field: passwords and queries in URLs, passwords
+// in flags, and comments about secrets.
+func WithoutSecretWords(text string) string {
 	text = userInfo.ReplaceAllString(text, "://"+hidden+"@")
+	text = query.ReplaceAllString(text, "${1}"+hidden)
 	text = secretFlags.ReplaceAllString(text, "${1}"+hidden)
 	lines := strings.Split(text, "\n")
 	for i, l := range lines {

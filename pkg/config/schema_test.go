@@ -50,6 +50,7 @@ spec:
     - localhost: true
   syncer: {networks: [10.0.0.0/8]}
 `
+	everyChecksumField = "apiVersion: kubectl-ha.io/v1alpha1\nkind: K0sChecksums\nspec: {version: v1.36.3+k0s.2}\n"
 )
 
 // TestSchema checks that docs/reference/cluster.schema.json matches the parser.
@@ -122,6 +123,7 @@ func schema(t *testing.T) map[string]any {
 	defs := map[string]any{
 		KindCluster:      document(KindCluster, everyClusterField, APIVersionCfctl, APIVersionK0sctl),
 		KindLoadBalancer: document(KindLoadBalancer, everyLoadBalancerField, APIVersionLoadBalancer),
+		KindK0sChecksums: document(KindK0sChecksums, everyChecksumField, APIVersionLoadBalancer),
 	}
 	k0sConfig := map[string]any{"properties": map[string]any{"apiVersion": oneOfWords(apiVersionClusterConfig)}}
 	for row := range page.text {
@@ -140,9 +142,14 @@ func schema(t *testing.T) map[string]any {
 		"allOf": []any{
 			when("kind", pattern(KindCluster), map[string]any{"$ref": "#/$defs/" + KindCluster}),
 			when("kind", pattern(KindLoadBalancer), map[string]any{"$ref": "#/$defs/" + KindLoadBalancer}),
+			when("kind", pattern(KindK0sChecksums), map[string]any{"$ref": "#/$defs/" + KindK0sChecksums}),
 			when("kind", pattern(kindClusterConfig), k0sConfig),
 			whenVersion(KindCluster, APIVersionCfctl, APIVersionK0sctl),
-			whenVersion(KindLoadBalancer, APIVersionLoadBalancer),
+			when("apiVersion", map[string]any{"enum": []string{APIVersionLoadBalancer}}, map[string]any{
+				"properties": map[string]any{"kind": map[string]any{
+					"anyOf": []any{anyCase(KindLoadBalancer), anyCase(KindK0sChecksums)},
+				}},
+			}),
 			whenVersion(kindClusterConfig, apiVersionClusterConfig),
 		},
 		"$defs": defs,

@@ -12,6 +12,7 @@ import (
 // ${NAME:+other}, and $$ for a dollar sign. Variables that aren't set are empty. A dollar sign before anything else stays, such as in
 // $(command), or in $1, which no environment has. substitute returns the new text, and the original line of each of its lines.
 func (r *reader) substitute(data []byte) (text []byte, lines []int) {
+	r.variables = map[string]string{}
 	original := splitLines(data)
 	for i, line := range original {
 		replaced, err := replaceVariables(string(line), func(expression string) string {
@@ -68,6 +69,7 @@ func (r *reader) evaluate(expression string, unset func(name string)) string {
 		return expression // such as ${1}, which no environment has
 	}
 	value, set := r.lookupEnv(name)
+	r.variables[name] = value
 	switch operator {
 	case "+", ":+":
 		if !set {

@@ -18,6 +18,9 @@ type reader struct {
 	warnings  Problems
 	unset     Problems // the variables that aren't set
 
+	variables map[string]string     // the values of the variables that the file uses
+	written   map[*yaml.Node]string // the values that may be secret, as they're written in the file
+
 	// onExpect receives what the parser expects at each place. It may be nil. A test uses it to create the JSON Schema from the
 	// parser.
 	onExpect func(path string, f form)
@@ -86,12 +89,7 @@ func (v value) fail(format string, args ...any) { v.r.fail(v.line, v.path, forma
 
 func (v value) warn(format string, args ...any) { v.r.warn(v.line, v.path, format, args...) }
 
-func (v value) child(name string) string {
-	if v.path == "" {
-		return name
-	}
-	return v.path + "." + name
-}
+func (v value) child(name string) string { return childPath(v.path, name) }
 
 // kind describes the value's type for messages.
 func (v value) kind() string {

@@ -60,8 +60,8 @@ func persistentFlags(args []string) map[string]string {
 }
 
 // Changes compares the installation with the command line of a running k0s. It returns one line for each flag that would be added (+),
-// removed (-) or changed.
-func (i Install) Changes(running []string) []string {
+// removed (-) or changed. show returns a value without its secrets.
+func (i Install) Changes(running []string, show func(name, value string) string) []string {
 	desired, current := persistentFlags(i.Args()), persistentFlags(running)
 	var lines []string
 	names := slices.Collect(maps.Keys(desired))
@@ -76,11 +76,11 @@ func (i Install) Changes(running []string) []string {
 		before, exists := current[name]
 		switch {
 		case !exists:
-			lines = append(lines, "+ --"+name+"="+after)
+			lines = append(lines, "+ --"+name+"="+show(name, after))
 		case !wanted:
-			lines = append(lines, "- --"+name+"="+before)
+			lines = append(lines, "- --"+name+"="+show(name, before))
 		case before != after:
-			lines = append(lines, "--"+name+"="+before+" → "+after)
+			lines = append(lines, "--"+name+"="+show(name, before)+" → "+show(name, after))
 		}
 	}
 	return lines

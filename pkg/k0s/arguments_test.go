@@ -28,7 +28,8 @@ func TestInstallChanges(t *testing.T) {
 		"worker": {Install{Flags: []string{"--profile=big"}}, "worker --token-file=/etc/k0s/token", []string{"+ --profile=big"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := test.install.Changes(strings.Fields(test.running)); !slices.Equal(got, test.want) {
+			got := test.install.Changes(strings.Fields(test.running), func(_, value string) string { return value })
+			if !slices.Equal(got, test.want) {
 				t.Errorf("got %q, want %q", got, test.want)
 			}
 		})

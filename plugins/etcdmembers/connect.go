@@ -40,7 +40,7 @@ func (c clusterState) complete() bool {
 // connector returns the function that connects to the control plane. It remembers the user's answers to prompts, so call
 // connector only once.
 func (o *Options) connector() func(context.Context) (*connection, error) {
-	reporter := report.New(o.ErrOut, report.Options{Mode: report.ModePlain})
+	reporter := o.Reporter(report.ModePlain)
 	connector := o.Connector(reporter)
 	connector.Timeout = o.Timeout
 	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}

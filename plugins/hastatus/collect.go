@@ -67,7 +67,7 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	if err := o.Complete(); err != nil {
 		return nil, err
 	}
-	reporter := report.New(o.ErrOut, report.Options{Mode: report.ModePlain})
+	reporter := o.Reporter(report.ModePlain)
 	connector := o.Connector(reporter)
 	connector.Timeout = o.Timeout / 2 // the other half is for questions to the hosts
 	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}

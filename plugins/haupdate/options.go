@@ -12,7 +12,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -65,13 +64,17 @@ func (o *Options) Run(ctx context.Context) error {
 		op.ReleaseLeftoverLease(ctx)
 		return nil
 	}
+	release, err := plan(ctx, op, d)
+	if err != nil {
+		return err
+	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
-			fmt.Fprintf(confirmer.Out, "%s\n%s", report.Printable(d.String()), consequences(d, op.LoadBalancer.Config, o.DrainFlags))
+			fmt.Fprintf(confirmer.Out, "%s\n%s", d, consequences(d, op.LoadBalancer.Config, o.DrainFlags))
 			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
 		})
 	}
-	return op.Run(ctx, steps(op, d, o.DrainFlags), confirm, func(out io.Writer, result step.Result) {
+	return op.Run(ctx, steps(op, d, release, o.DrainFlags), confirm, func(out io.Writer, result step.Result) {
 		fmt.Fprintf(out, "%s.\n", result)
 		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool { return u.Entry.RunsKubelet() }) {
 			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s --restart\n", o.WithClusterFlags(commandName))

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // upgraded returns the hosts that get another k0s binary.
@@ -20,14 +21,33 @@ func upgraded(hosts []*drift.Update) []*drift.Update {
 	return slices.DeleteFunc(slices.Clone(hosts), func(u *drift.Update) bool { return u.Upgrade == "" })
 }
 
+// plan chooses where the hosts get their new k0s binary. It adds that to the changes that the user sees, and also the
+// hooks, because both run as root.
+func plan(ctx context.Context, op *operation.Operation, d *drift.Drift) (*machine.Release, error) {
+	release, problems := machine.UpgradeTo(http.DefaultClient, machines(upgraded(d.Hosts())), machines(d.Controllers),
+		op.ControlPlane.File.Cluster.K0s)
+	for _, u := range drift.Changed(d.Hosts()) {
+		if u.Upgrade != "" {
+			u.Changes = append(u.Changes, drift.Change{Where: "source", Text: release.Source(u.Machine)})
+		}
+		for _, hook := range u.Entry.Hooks.BeforeUpgrade {
+			u.Changes = append(u.Changes, drift.Change{Where: "run before", Text: u.Entry.Written(hook)})
+		}
+		for _, hook := range u.Entry.Hooks.AfterUpgrade {
+			u.Changes = append(u.Changes, drift.Change{Where: "run after", Text: u.Entry.Written(hook)})
+		}
+	}
+	return release, op.Preflight(ctx, problems)
+}
+
 // stageK0s copies the new k0s binary to the hosts, and checks the new settings with it. k0s still runs with the old ones.
-func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift) step.Step {
+func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift, release *machine.Release) step.Step {
 	hosts := upgraded(d.Hosts())
 	return step.Step{
 		ID:    "stage-k0s",
 		Title: title,
 		Skip:  step.SkipIfNone(func() []*drift.Update { return hosts }, "the version stays the same"),
-		Run:   func(ctx context.Context) error { return stage(ctx, cp, d) },
+		Run:   func(ctx context.Context) error { return stage(ctx, cp, d, release) },
 		Undo: func(ctx context.Context) error {
 			return machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, u *drift.Update) error {
 				_, _ = u.Conn.Output(ctx, shell.Exec("rm", "-f", u.NewBinary()), nil) // the file only wastes space
@@ -37,13 +57,9 @@ func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift) step.
 	}
 }
 
-func stage(ctx context.Context, cp *controlplane.ControlPlane, d *drift.Drift) error {
-	release, err := machine.UpgradeTo(http.DefaultClient, machines(d.Hosts()), cp.File.Cluster.K0s.Version)
-	if err != nil {
-		return err
-	}
+func stage(ctx context.Context, cp *controlplane.ControlPlane, d *drift.Drift, release *machine.Release) error {
 	versions := make([]k0s.Version, len(d.Controllers))
-	err = each(ctx, cp.Settings, d.Controllers, func(ctx context.Context, u *drift.Update) (err error) {
+	err := each(ctx, cp.Settings, d.Controllers, func(ctx context.Context, u *drift.Update) (err error) {
 		versions[slices.Index(d.Controllers, u)], err = stageOn(ctx, cp.Settings, release, u)
 		return err
 	})

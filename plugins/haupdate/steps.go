@@ -4,15 +4,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // steps returns the steps in the order in which they run. k0s doesn't restart on any host until the new settings are checked. Workers come
 // last, because a kubelet can't be newer than the API servers.
-func steps(op *operation.Operation, d *drift.Drift, drain operation.DrainFlags) []step.Step {
+func steps(op *operation.Operation, d *drift.Drift, release *machine.Release, drain operation.DrainFlags) []step.Step {
 	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
 	return []step.Step{
-		stageK0s("Upload and check the new k0s", cp, d),
+		stageK0s("Upload and check the new k0s", cp, d, release),
 		markWorkers("Mark the workers for a restart", s, d),
 		updateClusterConfig("Update the ClusterConfig object", cp, d.Dynamic),
 		updateControllers("Update the controllers", cp, lb, drift.Changed(d.Controllers)),

@@ -115,6 +115,9 @@ func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Membe
 	for _, m := range cp.Controllers {
 		member, found := etcd.ByAddress(members, m.Address)
 		m.Voter = found && !member.Idle()
+		if m.Voter && m.Running() && m.CA == cp.Seed.CA {
+			m.ControllerVersion = m.Status().Version
+		}
 		other, known := memberNamed(members, m.Name())
 		if !found && !known && m.EtcdData {
 			other, known = cp.ownMember(ctx, m, members) // the host was renamed

@@ -152,13 +152,19 @@ func (m *Controller) DetailConfig(ctx context.Context, object config.Object, wha
 	return append([]string{m.Name() + ": " + what}, diff...), err
 }
 
-// DiffConfig shows how the host's k0s.yaml changes.
+// DiffConfig shows how the host's k0s.yaml changes, without secrets.
 func (m *Controller) DiffConfig(ctx context.Context, object config.Object) ([]string, error) {
-	before, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
+	text, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, m.At(err)
 	}
-	after, err := object.YAML()
+	var before []byte
+	if current, err := config.ParseObject(text); err == nil && len(current) > 0 { // an invalid file is replaced
+		if before, err = m.wanted.Show(current).YAML(); err != nil {
+			return nil, err
+		}
+	}
+	after, err := m.wanted.Show(object).YAML()
 	if err != nil {
 		return nil, err
 	}

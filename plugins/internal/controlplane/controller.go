@@ -26,6 +26,7 @@ type Controller struct {
 	EtcdData bool          // it has an etcd database
 	Voter    bool          // it's a voting member of etcd
 
+	wanted   config.K0s    // from the cluster file
 	apiReady bool          // its API server is ready, although the host is unreachable
 	leftOut  bool          // it isn't part of this run
 	leftover bool          // a failed join left its data and its token there

@@ -2,6 +2,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -48,7 +49,8 @@ type ControlPlane struct {
 func New(settings *machine.Settings, file *config.File, connect Connectors) *ControlPlane {
 	cp := &ControlPlane{Settings: settings, File: file, EtcdTimeout: etcdTimeout, connect: connect}
 	for _, h := range file.Cluster.Controllers() {
-		cp.Controllers = append(cp.Controllers, &Controller{Machine: &machine.Machine{Entry: h}})
+		m := &Controller{Machine: &machine.Machine{Entry: h}, wanted: file.Cluster.K0s}
+		cp.Controllers = append(cp.Controllers, m)
 	}
 	return cp
 }
@@ -171,6 +173,9 @@ func (cp *ControlPlane) CA() string {
 func (cp *ControlPlane) Version() string {
 	if !cp.Existed() {
 		return ""
+	}
+	if cp.Seed.Running() { // its binary may have been replaced since it started
+		return cmp.Or(cp.Seed.Status().Version, cp.Seed.Facts.K0sVersion)
 	}
 	return cp.Seed.Facts.K0sVersion
 }

@@ -14,11 +14,17 @@ type Change struct {
 	Text  string // such as "+ spec.api.extraArgs.event-ttl: 2h"
 }
 
+// maxChanges limits the changes of one kind, because a host can report any number of settings.
+const maxChanges = 100
+
 // changesOf returns a change for each text.
 func changesOf[T any](where string, texts []T) []Change {
-	changes := make([]Change, len(texts))
+	var changes []Change
 	for i, text := range texts {
-		changes[i] = Change{where, fmt.Sprint(text)}
+		if i == maxChanges {
+			return append(changes, Change{where, fmt.Sprintf("and %d more", len(texts)-i)})
+		}
+		changes = append(changes, Change{where, fmt.Sprint(text)})
 	}
 	return changes
 }
@@ -58,7 +64,8 @@ func Table(heading string, changes []Change) string {
 			where = ""
 		}
 		previous = c.Where
-		lines = append(lines, fmt.Sprintf("  %-*s  %s", width, where, c.Text))
+		text := strings.ReplaceAll(strings.TrimRight(c.Text, "\n"), "\n", "\n"+strings.Repeat(" ", width+6))
+		lines = append(lines, fmt.Sprintf("  %-*s  %s", width, where, text))
 	}
 	return strings.Join(lines, "\n")
 }

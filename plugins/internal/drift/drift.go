@@ -43,6 +43,8 @@ type Update struct {
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
 	Fields     []config.Change          // that differ in it
+
+	wanted config.K0s // from the cluster file
 }
 
 // Changed returns the hosts on which something has to change.
@@ -69,7 +71,8 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	var local machine.Samples
 	var compared sync.Map
 	err := machine.Each(ctx, d.Hosts(), parallel, func(ctx context.Context, u *Update) error {
-		err := u.compare(ctx, &local, cp.File.Cluster.K0s.Version)
+		u.wanted = cp.File.Cluster.K0s
+		err := u.compare(ctx, &local)
 		if err == nil {
 			compared.Store(u, true)
 		}
@@ -82,12 +85,12 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	return d, errors.Join(err, d.compareDynamic(ctx))
 }
 
-func (u *Update) compare(ctx context.Context, local *machine.Samples, version string) (err error) {
+func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error) {
 	if u.Service, err = u.K0s.Service(ctx, u.ServiceName()); err != nil {
 		return err
 	}
 	u.Service.Version = cmp.Or(u.Service.Version, u.Facts.K0sVersion)
-	if u.Upgrade, err = u.Machine.Upgrade(ctx, local, u.Service.Version, version); err != nil {
+	if u.Upgrade, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {
 		return err
 	}
 	if u.Files, err = u.ChangedFiles(ctx, local); err != nil {
@@ -118,11 +121,14 @@ func (u *Update) describe() []Change {
 	if u.Upgrade != "" {
 		changes = append(changes, Change{"k0s", u.Service.Version + " → " + u.Upgrade})
 	}
+	if u.WrongK0s() {
+		changes = append(changes, Change{"k0s", "its binary doesn't have the pinned checksum"})
+	}
 	if u.Service.Interrupted {
 		changes = append(changes, Change{"k0s", "finish an update that has started"})
 	}
 	if len(u.Service.Args) > 0 {
-		changes = append(changes, changesOf("flags", u.Install.Changes(u.Service.Args))...)
+		changes = append(changes, changesOf("flags", u.Install.Changes(u.Service.Args, u.Entry.ShowFlag))...)
 	}
 	return slices.Concat(changes, changesOf("environment", u.Install.EnvironmentChanges(u.Service.Environment)),
 		changesOf("files", machine.Paths(u.Files)))
@@ -147,7 +153,7 @@ func (u *Update) compareConfig(ctx context.Context, desired, running config.Obje
 	if err != nil {
 		return nil, fmt.Errorf("reading k0s's default configuration: %w", err)
 	}
-	return desired.Changes(running, defaults), nil
+	return u.wanted.Changes(desired, running, defaults), nil
 }
 
 // compareDynamic reads the ClusterConfig object through the first controller that responds.

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
@@ -93,6 +95,7 @@ type Copy struct {
 	Entry *config.UploadFile // only for this file
 
 	fingerprint string // empty for a URL
+	private     bool   // not every user can read the file that the host has now
 }
 
 func (c Copy) matches(s fileState) bool {
@@ -106,7 +109,7 @@ func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 	switch {
 	case f.Data != "":
 		sum, err := fingerprint(strings.NewReader(f.Data), int64(len(f.Data)))
-		return []Copy{{destination(f, f.Name), f, sum}}, err
+		return []Copy{{Path: destination(f, f.Name), Entry: f, fingerprint: sum}}, err
 	case f.IsURL():
 		return []Copy{{Path: downloaded(f), Entry: f}}, nil
 	}
@@ -119,7 +122,7 @@ func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 		}
 		single := *f
 		single.Source, single.Dst = p.from, p.to
-		all = append(all, Copy{p.to, &single, sum})
+		all = append(all, Copy{Path: p.to, Entry: &single, fingerprint: sum})
 	}
 	return all, err
 }
@@ -137,6 +140,7 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 	states, err := m.fileStates(ctx, Paths(all)...)
 	for i, s := range states {
 		if !all[i].matches(s) {
+			all[i].private = s.fingerprint != "missing" && s.mode&0o004 == 0
 			changed = append(changed, all[i])
 		}
 	}
@@ -158,26 +162,49 @@ const maxDiffSize = 64 << 10
 // mayBeSecret matches words in a file or its name that suggest a secret, URLs with credentials, and text that looks like a key.
 var mayBeSecret = regexp.MustCompile(`(?i)secret|passw|token|credential|key|auth|//[^/\s]+@|[a-z0-9+]{32}`)
 
-// Diff returns the changes to a file's content. It only shows small text files that every user can read, and that seem to have no secrets.
+// Diff returns the changes to a file's content. It only shows small text files that every user can read, before and
+// after the change, and that seem to have no secrets.
 func (m *Machine) Diff(ctx context.Context, c Copy) (string, error) {
 	hidden := c.Path + ": not shown, because it's large or may contain secrets"
-	after, mode := []byte(c.Entry.Data), modeOf(c.Entry, 0o644)
+	dirMode, _ := strconv.ParseUint(cmp.Or(c.Entry.DirPerm, "0755"), 8, 32) // pkg/config rejects invalid values
+	if c.private || modeOf(c.Entry, 0o644)&0o004 == 0 || dirMode&0o001 == 0 {
+		return hidden, nil
+	}
+	after := []byte(c.Entry.Data)
 	if c.Entry.Data == "" {
 		info, err := os.Stat(c.Entry.Source) // it fails for a URL
-		if err != nil || info.Size() > maxDiffSize {
+		if err != nil || info.Size() > maxDiffSize || info.Mode()&0o004 == 0 {
 			return hidden, nil
 		}
 		if after, err = os.ReadFile(c.Entry.Source); err != nil {
 			return "", err
 		}
-		mode = modeOf(c.Entry, info.Mode())
 	}
 	before, err := m.Conn.ReadFile(ctx, c.Path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
-	if all := slices.Concat([]byte(c.Path), before, after); mode&0o004 == 0 || len(before) > maxDiffSize || !utf8.Valid(all) || mayBeSecret.Match(all) {
+	if bytes.Equal(before, after) {
+		return c.Path + ": only its mode or owner changes", nil
+	}
+	if c.Entry.Data != "" {
+		after = []byte(m.Entry.Written(c.Entry.Data))
+	}
+	all := slices.Concat([]byte(c.Path), before, after)
+	if len(before) > maxDiffSize || !utf8.Valid(all) || mayBeSecret.Match(all) {
 		return hidden, nil
 	}
-	return cmp.Or(haproxy.Diff(c.Path, before, after), c.Path+": only its mode or owner changes"), nil
+	return cmp.Or(haproxy.Diff(c.Path, onlyKept(before, after), after), hidden), nil
+}
+
+// onlyKept hides the lines of a file that its new content doesn't have. They may have come from a variable.
+func onlyKept(before, after []byte) []byte {
+	kept := strings.Split(string(after), "\n")
+	lines := strings.Split(string(before), "\n")
+	for i, line := range lines {
+		if line != "" && !slices.Contains(kept, line) {
+			lines[i] = "***"
+		}
+	}
+	return []byte(strings.Join(lines, "\n"))
 }

@@ -22,7 +22,11 @@ type download struct {
 	url  string
 	sums string // URL of its checksums; empty if there are none
 	name string // its file name in the checksums
+
+	sha256 string // from the cluster file, instead of sums; empty if it has none
 }
+
+func (d download) verified() bool { return d.sums != "" || d.sha256 != "" }
 
 // withoutSecrets returns a URL for messages. It removes the user, the password and the query, which can contain a token.
 func withoutSecrets(address string) string {
@@ -30,16 +34,16 @@ func withoutSecrets(address string) string {
 	if err != nil {
 		return "a URL that can't be read"
 	}
-	u.User, u.RawQuery = nil, ""
+	u.User, u.RawQuery, u.Fragment = nil, "", ""
 	return u.String()
 }
 
-// downloadOf returns the download of a k0s version for a host. If the host has no k0sDownloadURL, it's the official release, which has
-// checksums.
-func downloadOf(m *Machine, version string) download {
-	parsed, _ := k0s.ParseVersion(version) // it's from `k0s version`, or chooseVersion has already parsed it
-	d := download{url: k0s.DownloadURL(m.Entry.K0sDownloadURL, parsed, m.Facts.Arch)}
-	if m.Entry.K0sDownloadURL != "" {
+// downloadOf returns the download of k0s for a host. If the host has no k0sDownloadURL, it's the official release,
+// which has checksums. A pinned checksum takes precedence.
+func (r *Release) downloadOf(m *Machine) download {
+	parsed, _ := k0s.ParseVersion(r.version) // it's valid, or empty if no host downloads k0s
+	d := download{url: k0s.DownloadURL(m.Entry.K0sDownloadURL, parsed, m.Facts.Arch), sha256: r.pinned[m.Facts.Arch]}
+	if m.Entry.K0sDownloadURL != "" || d.sha256 != "" {
 		return d
 	}
 	folder, name := path.Split(d.url)
@@ -51,16 +55,14 @@ func downloadOf(m *Machine, version string) download {
 	return d
 }
 
-// cache downloads a k0s version to the user's cache and verifies the release's checksum. If the cache already has that file, it
-// doesn't download it again. With k0sDownloadURL, there's no checksum, so it always does.
-func cache(ctx context.Context, web *http.Client, m *Machine, version string) (File, error) {
+// cache downloads k0s to a file with this name in the user's cache, and verifies its checksum. If the cache already has
+// that file, it doesn't download it again. Without a checksum, it always does.
+func cache(ctx context.Context, web *http.Client, d download, name string) (File, error) {
 	folder, err := os.UserCacheDir()
 	if err != nil {
 		return File{}, fmt.Errorf("finding the cache directory: %w", err)
 	}
-	file := filepath.Join(folder, "kubectl-ha", "k0s-"+version+"-"+m.Facts.Arch)
-	d := downloadOf(m, version)
-	want := ""
+	file, want := filepath.Join(folder, "kubectl-ha", name), d.sha256
 	if d.sums != "" {
 		text, err := get(ctx, web, d.sums)
 		if err != nil {
@@ -127,7 +129,7 @@ func save(ctx context.Context, web *http.Client, from, file, want string) (f Fil
 		return f, err
 	}
 	if want != "" && f.SHA256 != want {
-		return File{}, fmt.Errorf("its SHA-256 is %s, not %s: try again", f.SHA256, want)
+		return File{}, fmt.Errorf("its SHA-256 is %s, not %s: check the URL and the checksum", f.SHA256, want)
 	}
 	f.Path = file
 	return f, os.Rename(part.Name(), file)
@@ -170,11 +172,15 @@ func localPath(address string) (string, bool) {
 func downloadCommand(d download, to, mode string) shell.Command {
 	part, sums := to+".part", to+".part.sums"
 	commands := []shell.Command{shell.Script("umask 077"), fetchCommand(d.url, part)}
+	want := shell.Format("want=%s", d.sha256)
 	if d.sums != "" {
-		commands = append(commands, fetchCommand(d.sums, sums),
-			shell.Format("got=$(sha256sum %s | cut -d' ' -f1)", part),
-			shell.Format(`want=$(awk -v name=%s '$2 == name || $2 == "*" name { print $1 }' %s)`, d.name, sums),
-			shell.Script(`{ [ "$got" = "$want" ] || { echo "its SHA-256 is $got, not ${want:-listed}" >&2; false; }; }`))
+		want = shell.And(fetchCommand(d.sums, sums),
+			shell.Format(`want=$(awk -v name=%s '$2 == name || $2 == "*" name { print $1 }' %s)`, d.name, sums))
+	}
+	if d.verified() {
+		commands = append(commands, want, shell.Format("got=$(sha256sum %s | cut -d' ' -f1)", part),
+			shell.Script(`{ [ "$got" = "$want" ] || { echo "its SHA-256 is $got, not ${want:-listed}: `+
+				`check the URL and the checksum" >&2; false; }; }`))
 	}
 	commands = append(commands, shell.Exec("chmod", mode, part), shell.Exec("mv", "-f", part, to))
 	// Return the exit status of the first command that failed, not that of rm.

@@ -35,7 +35,7 @@ func RunHooks(title string, s *Settings, hosts []*Machine, stage string) step.St
 			var lines []string
 			for _, m := range due() {
 				for _, command := range m.hooks(stage) {
-					lines = append(lines, m.Name()+": "+command)
+					lines = append(lines, m.Name()+": "+m.Entry.Written(command))
 				}
 			}
 			return lines, nil

@@ -83,12 +83,17 @@ type Machine struct {
 	CA        string // fingerprint of the cluster's CA; empty if the host doesn't belong to a cluster
 	APIServer string // URL that a worker's kubelet uses; empty if it hasn't joined
 
+	// ControllerVersion is the version of the running k0s, if the host is a controller and etcd lists it as a member.
+	// Only such a host may be the source of k0s for others.
+	ControllerVersion string
+
 	Restarted time.Time // when RestartK0s last succeeded, on the host's clock
 
 	installPath   string // where Release installs the k0s binary
 	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by the CA in the field CA
 	namesake      bool   // another controller has the same hostname
 	hooksPending  bool   // an interrupted run set up the host, but didn't run its "after" hooks
+	wrongK0s      bool   // its k0s binary has the wanted version, but not the pinned checksum
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it returns the new one.

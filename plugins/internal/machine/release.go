@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 
@@ -19,20 +20,28 @@ import (
 type Release struct {
 	hosts   []*Machine
 	web     *http.Client
-	version string          // empty if any version will do
-	files   map[string]File // by k0sBinaryPath
-	caching sync.Mutex      // hosts with the same architecture use the same file in the cache
+	version string            // empty if any version will do
+	pinned  map[string]string // checksums by architecture; nil if the cluster file has none
+	files   map[string]File   // by k0sBinaryPath
+	caching sync.Mutex        // hosts with the same architecture use the same file in the cache
+	warning sync.Once         // about a mirror
 }
 
 // ChooseRelease chooses the k0s version for new hosts, and checks the binaries that they already have or get from this machine. The
 // version is that of the running cluster, or else the one that the cluster file wants. If running is empty, there's no cluster yet.
 func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, wants config.K0s, running string) (*Release, []error) {
-	r := &Release{hosts: hosts, web: web, files: map[string]File{}}
+	r := &Release{hosts: hosts, web: web, pinned: wants.SHA256, files: map[string]File{}}
 	var err error
 	if r.version, err = chooseVersion(ctx, web, FilterNew(hosts), wants, running); err != nil {
 		return nil, []error{err}
 	}
-	return r, append(r.check(), r.findInstallPaths(ctx)...)
+	problems := Problems(Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
+		if !m.New && !m.Entry.IsController() {
+			return nil // it neither gets k0s nor provides it
+		}
+		return m.compareChecksum(ctx, wants)
+	}))
+	return r, slices.Concat(problems, r.check(), r.findInstallPaths(ctx))
 }
 
 // chooseVersion returns the k0s version for new hosts. If the file has no version, it's the newest one in the file's channel. If every
@@ -43,7 +52,11 @@ func chooseVersion(ctx context.Context, web *http.Client, fresh []*Machine, want
 			return "", fmt.Errorf("the cluster runs k0s %s, but the cluster file says %s: correct spec.k0s.version, or upgrade the "+
 				"cluster with `kubectl ha-update -f FILE`", running, wants.Version)
 		}
-		return running, nil
+		v, err := k0s.ParseVersion(running) // it becomes part of a URL and of a path on this machine
+		if err != nil {
+			return "", fmt.Errorf("finding the cluster's version: %w", err)
+		}
+		return v.String(), nil
 	}
 	if wants.Version != "" {
 		v, err := k0s.ParseVersion(wants.Version)
@@ -84,15 +97,15 @@ type origin int
 const (
 	originHost     origin = iota // already installed
 	originFile                   // a file on this machine, from k0sBinaryPath
-	originMember                 // another host in the running cluster
+	originMember                 // a controller that runs this version
 	originCache                  // downloaded to this machine, then uploaded (uploadBinary)
 	originDownload               // downloaded by the host itself
 )
 
-// originOf returns where a new host gets k0s from. If version is empty, any version will do. donated means that a host in the
-// cluster has the right binary. Copying that one works even if a firewall blocks downloads.
+// originOf returns where a new host gets k0s from. If version is empty, any version will do. donated means that
+// a controller has the right binary. Copying that one works even if a firewall blocks downloads.
 func originOf(m *Machine, version string, donated bool) origin {
-	there := m.Facts.K0sVersion != "" && (version == "" || k0s.SameVersion(m.Facts.K0sVersion, version))
+	there := m.Facts.K0sVersion != "" && !m.wrongK0s && (version == "" || k0s.SameVersion(m.Facts.K0sVersion, version))
 	switch {
 	case m.Entry.UseExistingK0s:
 		return originHost
@@ -110,12 +123,13 @@ func originOf(m *Machine, version string, donated bool) origin {
 
 func (r *Release) originOf(m *Machine) origin { return originOf(m, r.version, r.donor(m) != nil) }
 
-// donor returns a host in the running cluster from which the new host can copy k0s, or nil if there's none. It needs the same
-// version and architecture.
+// donor returns a controller from which the host can copy k0s, or nil if there's none. It has to run the same version,
+// on the same architecture. A worker is never the source, because it would become root on the other host.
 func (r *Release) donor(m *Machine) *Machine {
 	for _, other := range r.hosts {
-		if !other.New && other.Facts.K0sPath != "" && other.Facts.Arch == m.Facts.Arch &&
-			k0s.SameVersion(other.Facts.K0sVersion, r.version) {
+		runs := other.ControllerVersion != "" && k0s.SameVersion(other.ControllerVersion, r.version)
+		has := other.Facts.K0sPath != "" && k0s.SameVersion(other.Facts.K0sVersion, r.version) && !other.wrongK0s
+		if runs && has && !other.New && other.Facts.Arch == m.Facts.Arch {
 			return other
 		}
 	}
@@ -143,16 +157,21 @@ func (r *Release) check() []error {
 	return append(problems, r.checkVersions(installed)...)
 }
 
-// measure reads the file in the host's k0sBinaryPath, unless another host has the same one.
+// measure reads and verifies the file in the host's k0sBinaryPath. It reads each file only once.
 func (r *Release) measure(m *Machine) (err error) {
 	file := m.Entry.K0sBinaryPath
-	if _, known := r.files[file]; known || r.originOf(m) != originFile {
+	if r.originOf(m) != originFile {
 		return nil
 	}
-	if r.files[file], err = Measure(file); err != nil {
-		return fmt.Errorf("%s: reading k0sBinaryPath: %w", m.Conn.Name(), err)
+	if _, known := r.files[file]; !known {
+		if r.files[file], err = Measure(file); err != nil {
+			return fmt.Errorf("%s: reading k0sBinaryPath: %w", m.Conn.Name(), err)
+		}
 	}
-	return nil
+	if r.files[file].Path == "" {
+		return nil // another host has reported that it's unreadable
+	}
+	return r.verify(m, r.files[file])
 }
 
 // checkVersions returns an error for each host that has the wrong version of k0s.
@@ -222,20 +241,30 @@ func (r *Release) lacking() []*Machine {
 func (r *Release) detail(context.Context) ([]string, error) {
 	var lines []string
 	for _, m := range r.lacking() {
-		switch r.originOf(m) {
-		case originFile:
-			lines = append(lines, fmt.Sprintf("%s: upload %s", m.Name(), m.Entry.K0sBinaryPath))
-		case originMember:
-			lines = append(lines, fmt.Sprintf("%s: copy %s from %s", m.Name(), r.donor(m).Facts.K0sPath, r.donor(m).Name()))
-		case originCache:
-			lines = append(lines, fmt.Sprintf("%s: download %s to this machine, then upload it", m.Name(),
-				withoutSecrets(downloadOf(m, r.version).url)))
-		case originDownload:
-			lines = append(lines, fmt.Sprintf("%s: download %s", m.Name(), withoutSecrets(downloadOf(m, r.version).url)))
-		case originHost:
-		}
+		lines = append(lines, m.Name()+": "+r.Source(m))
 	}
 	return lines, nil
+}
+
+// Source says where the host gets its k0s binary from, for a plan.
+func (r *Release) Source(m *Machine) string {
+	d := r.downloadOf(m)
+	text := "download " + withoutSecrets(d.url)
+	switch r.originOf(m) {
+	case originHost:
+		return "use " + m.Facts.K0sPath + ", which is already on the host"
+	case originFile:
+		return "upload " + m.Entry.K0sBinaryPath
+	case originMember:
+		return fmt.Sprintf("copy %s from %s", r.donor(m).Facts.K0sPath, r.donor(m).Name())
+	case originCache:
+		text += " to this machine, then upload it"
+	case originDownload:
+	}
+	if !d.verified() {
+		text += "\nwarning: " + unverified
+	}
+	return text
 }
 
 // install installs k0s on all new hosts that need it. It returns an error if the new hosts don't have the same version afterwards.
@@ -247,7 +276,7 @@ func (r *Release) install(ctx context.Context, s *Settings) error {
 		if err := r.fetch(ctx, s, m, m.installPath); err != nil {
 			return err
 		}
-		m.K0s.Binary = m.installPath
+		m.K0s.Binary, m.wrongK0s = m.installPath, false
 		var err error
 		m.Facts.K0sVersion, err = m.K0s.Version(ctx)
 		return err
@@ -263,7 +292,11 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 	line := s.Report.Host(m.Name())
 	var binary File
 	var err error
-	switch r.originOf(m) {
+	from, d := r.originOf(m), r.downloadOf(m)
+	if (from == originCache || from == originDownload) && !d.verified() {
+		r.warning.Do(func() { s.Report.Warn(unverified) })
+	}
+	switch from {
 	case originFile:
 		binary = r.files[m.Entry.K0sBinaryPath]
 	case originMember:
@@ -271,12 +304,15 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 	case originCache:
 		line.Update("downloading k0s to this machine")
 		r.caching.Lock()
-		binary, err = cache(ctx, r.web, m, r.version)
+		binary, err = cache(ctx, r.web, d, "k0s-"+r.version+"-"+m.Facts.Arch)
 		r.caching.Unlock()
 	case originDownload:
 		line.Update("downloading k0s")
-		err = m.Conn.Script(ctx, downloadCommand(downloadOf(m, r.version), to, "0755"))
+		err = m.Conn.Script(ctx, downloadCommand(d, to, "0755"))
 	case originHost:
+	}
+	if err == nil && binary.Path != "" {
+		err = r.verify(m, binary) // Upload checks that the host receives this content
 	}
 	if err == nil && binary.Path != "" {
 		var skipped bool

@@ -89,6 +89,7 @@ func TestChooseVersion(t *testing.T) {
 		"unknown channel":                    {config.K0s{VersionChannel: "edge"}, "", "", "finding the current version of k0s in the channel edge: https://docs.k0sproject.io/edge.txt: 404"},
 		"installed on all hosts":             {config.K0s{}, "", version, ""},
 		"running cluster's version":          {config.K0s{}, version, "", version},
+		"running version is a path":          {config.K0s{}, "../../.bashrc", "", "finding the cluster's version: invalid"},
 		"different from the running cluster": {config.K0s{Version: "v1.37.0+k0s.0"}, version, "", "the cluster runs k0s v1.36.3+k0s.2, but the cluster file says v1.37.0+k0s.0"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,12 +116,13 @@ func TestChecksumOf(t *testing.T) {
 func TestDownloadOf(t *testing.T) {
 	const version, folder = "v1.36.3+k0s.2", "https://github.com/k0sproject/k0s/releases/download/v1.36.3%2Bk0s.2/"
 	m := &Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Arch: "amd64"}}
-	want := download{folder + "k0s-v1.36.3%2Bk0s.2-amd64", folder + "sha256sums.txt", "k0s-v1.36.3+k0s.2-amd64"}
-	if got := downloadOf(m, version); got != want {
+	want := download{folder + "k0s-v1.36.3%2Bk0s.2-amd64", folder + "sha256sums.txt", "k0s-v1.36.3+k0s.2-amd64", ""}
+	r := &Release{version: version}
+	if got := r.downloadOf(m); got != want {
 		t.Errorf("got %+v", got)
 	}
 	m.Entry.K0sDownloadURL = "https://mirror.example/%v/%p"
-	if got, want := downloadOf(m, version), (download{url: "https://mirror.example/v1.36.3%2Bk0s.2/amd64"}); got != want {
+	if got, want := r.downloadOf(m), (download{url: "https://mirror.example/v1.36.3%2Bk0s.2/amd64"}); got != want {
 		t.Errorf("got %+v", got)
 	}
 }
@@ -144,6 +146,7 @@ func TestCache(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())
 	const version = "v1.36.3+k0s.2"
 	m := &Machine{Entry: &config.HostEntry{}, Facts: &host.Facts{Arch: "amd64"}}
+	d := (&Release{version: version}).downloadOf(m)
 	downloads := 0
 	serve := releases("the right k0s", "the right k0s")
 	client := web(t, func(w http.ResponseWriter, r *http.Request) {
@@ -153,7 +156,7 @@ func TestCache(t *testing.T) {
 		serve(w, r)
 	})
 	for range 2 {
-		f, err := cache(t.Context(), client, m, version)
+		f, err := cache(t.Context(), client, d, "k0s")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +178,7 @@ func TestCache(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("XDG_CACHE_HOME", t.TempDir())
-			if _, err := cache(t.Context(), web(t, c.serve), m, version); err == nil || !strings.Contains(err.Error(), c.want) {
+			if _, err := cache(t.Context(), web(t, c.serve), d, "k0s"); err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v", err)
 			}
 			if left, err := filepath.Glob(os.Getenv("XDG_CACHE_HOME") + "/*/*"); err != nil || len(left) > 0 {
@@ -190,7 +193,10 @@ func TestDownloadCommand(t *testing.T) {
 	server := httptest.NewServer(releases("the right k0s", "the right k0s"))
 	defer server.Close()
 	const name = "k0s-v1.36.3+k0s.2-amd64"
-	right := download{server.URL + "/d/k0s-v1.36.3%2Bk0s.2-amd64", server.URL + "/d/sha256sums.txt", name}
+	right := download{server.URL + "/d/k0s-v1.36.3%2Bk0s.2-amd64", server.URL + "/d/sha256sums.txt", name, ""}
+	pinned := func(content string) download {
+		return download{url: right.url, sha256: fmt.Sprintf("%x", sha256.Sum256([]byte(content)))}
+	}
 	ran := 0
 	for _, program := range []string{"curl", "wget"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -205,10 +211,12 @@ func TestDownloadCommand(t *testing.T) {
 		}{
 			"valid checksum":            {right, true, ""},
 			"no checksum":               {download{url: right.url}, true, ""},
-			"checksum of another file":  {download{right.url, right.sums, "another"}, false, "its SHA-256 is "},
-			"no checksum for this file": {download{right.url, right.sums, "k0s-v1.36.3.k0s.2-amd64"}, false, "not listed"},
+			"checksum of another file":  {download{right.url, right.sums, "another", ""}, false, "its SHA-256 is "},
+			"no checksum for this file": {download{right.url, right.sums, "k0s-v1.36.3.k0s.2-amd64", ""}, false, "not listed"},
+			"pinned checksum":           {pinned("the right k0s"), true, ""},
+			"other pinned checksum":     {pinned("another k0s"), false, "its SHA-256 is "},
 			"no such file":              {download{url: server.URL + "/none"}, false, ""},
-			"no checksum file":          {download{right.url, server.URL + "/none", name}, false, ""},
+			"no checksum file":          {download{right.url, server.URL + "/none", name, ""}, false, ""},
 		} {
 			t.Run(program+", "+title, func(t *testing.T) {
 				dir := t.TempDir()

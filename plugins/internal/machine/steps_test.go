@@ -346,7 +346,9 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 			return "", nil
 		}
 	}
-	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines(), w.File.Cluster.K0s, version)
+	hosts := w.Machines()
+	hosts[0].ControllerVersion, hosts[1].ControllerVersion = version, version
+	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, w.File.Cluster.K0s, version)
 	machinetest.ExpectProblems(t, problems)
 	s := machine.InstallK0s("", w.Settings, r)
 	lines, err := s.Detail(t.Context())

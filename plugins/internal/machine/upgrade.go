@@ -7,40 +7,47 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// UpgradeTo returns a release for running hosts. If the version is empty, only the binaries in k0sBinaryPath count.
-func UpgradeTo(web *http.Client, hosts []*Machine, version string) (*Release, error) {
-	r := &Release{hosts: hosts, web: web, version: version, files: map[string]File{}}
+// UpgradeTo returns a release for the running hosts that get another binary. The controllers can be its source. If the
+// cluster file has no version, only the binaries in k0sBinaryPath count.
+func UpgradeTo(web *http.Client, hosts, controllers []*Machine, wants config.K0s) (*Release, []error) {
+	r := &Release{hosts: controllers, web: web, version: wants.Version, pinned: wants.SHA256, files: map[string]File{}}
+	var problems []error
 	for _, m := range hosts {
-		if err := r.measure(m); err != nil {
-			return nil, err
-		}
+		problems = append(problems, Problems(r.measure(m))...)
 	}
-	return r, nil
+	return r, problems
 }
 
 // Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty if k0s can stay as it
-// is. wanted is the version in the cluster file, which can be empty.
-func (m *Machine) Upgrade(ctx context.Context, local *Samples, running, wanted string) (string, error) {
-	if file := m.Entry.K0sBinaryPath; originOf(m, wanted, false) == originFile {
+// is.
+func (m *Machine) Upgrade(ctx context.Context, local *Samples, running string, wants config.K0s) (string, error) {
+	if err := m.compareChecksum(ctx, wants); err != nil {
+		return "", err
+	}
+	if file := m.Entry.K0sBinaryPath; originOf(m, wants.Version, false) == originFile {
 		sum, err := local.of(file)
 		if err != nil {
 			return "", fmt.Errorf("reading k0sBinaryPath: %w", err)
 		}
-		if have, err := m.fileStates(ctx, m.K0s.Binary); err != nil || have[0].fingerprint != sum {
+		if have, err := m.fileStates(ctx, m.K0s.Binary); err != nil || have[0].fingerprint != sum || m.wrongK0s {
 			return file, err
 		}
 	}
-	for _, version := range []string{wanted, m.Facts.K0sVersion} {
-		if version != "" && !k0s.SameVersion(running, version) {
-			return cmp.Or(wanted, version), nil
+	for _, version := range []string{wants.Version, m.Facts.K0sVersion} {
+		if version != "" && (m.wrongK0s || !k0s.SameVersion(running, version)) {
+			return cmp.Or(wants.Version, version), nil
 		}
 	}
 	return "", nil
 }
+
+// WrongK0s reports whether Upgrade found that the host's k0s binary doesn't have the pinned checksum.
+func (m *Machine) WrongK0s() bool { return m.wrongK0s }
 
 // NewBinary returns the path of a k0s binary that the host doesn't use yet.
 func (m *Machine) NewBinary() string { return m.K0s.Binary + ".new" }

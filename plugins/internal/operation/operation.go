@@ -42,7 +42,7 @@ type Operation struct {
 // Connect connects to all hosts in o.Cluster and inspects them. It changes nothing. Hosts that can't be inspected aren't an error, see
 // Operation.Problems. The command is for messages, such as "kubectl ha-init". The caller closes the operation.
 func (o *Options) Connect(ctx context.Context, command string) (*Operation, error) {
-	reporter := report.New(o.ErrOut, report.Options{Mode: o.Progress})
+	reporter := o.Reporter(o.Progress)
 	for _, warning := range o.Cluster.Warnings {
 		reporter.Warn(warning)
 	}
@@ -55,11 +55,20 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	return op, nil
 }
 
+// Reporter returns a reporter for progress. From now on, all output hides the values of the cluster file's variables.
+func (o *Options) Reporter(mode report.Mode) *report.Reporter {
+	if o.Cluster != nil {
+		report.HideSecrets(o.Out, o.Cluster.HideSecrets)
+		report.HideSecrets(o.ErrOut, o.Cluster.HideSecrets)
+	}
+	return report.New(o.ErrOut, report.Options{Mode: mode})
+}
+
 // Connector returns a connector with the SSH settings from the flags. It prompts the user if necessary.
 func (o *Options) Connector(reporter *report.Reporter) *host.Connector {
 	connector := &host.Connector{Timeout: o.ConnectTimeout}
 	if o.Verbose {
-		connector.Trace = func(host, command string) { reporter.Info(host + ": " + command) }
+		connector.Trace = func(host, command string) { reporter.Info(host + ": " + config.WithoutSecretWords(command)) }
 	}
 	if o.Discovery != nil {
 		connector.SSHConfig = o.Discovery.SSHConfig

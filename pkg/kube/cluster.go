@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -17,7 +18,6 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
-	"k8s.io/client-go/tools/clientcmd"
 )
 
 // DialFunc opens a connection. For a connection from a host, use DialContext of host.Conn.
@@ -34,14 +34,17 @@ type Cluster struct {
 	config *rest.Config // nil in tests
 }
 
-// Connect creates a client from a kubeconfig. If dial is nil, it connects from this machine. It doesn't send anything yet.
+// Connect creates a client from a kubeconfig of a host. It only uses its server, CA, client certificate and key. If dial
+// is nil, it connects from this machine. It doesn't send anything yet.
 func Connect(kubeconfig []byte, dial DialFunc) (*Cluster, error) {
-	config, err := clientcmd.RESTConfigFromKubeConfig(kubeconfig)
+	a, err := parseAccess(kubeconfig)
 	if err != nil {
-		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
+		return nil, err
 	}
-	config.Dial = dial
-	return ConnectTo(config)
+	return ConnectTo(&rest.Config{
+		Host: a.server, Dial: dial,
+		TLSClientConfig: rest.TLSClientConfig{CAData: a.ca, CertData: a.certificate, KeyData: a.key},
+	})
 }
 
 // ConnectTo creates a client from a configuration, such as one from kubectl's flags. It doesn't send anything yet.
@@ -52,7 +55,11 @@ func ConnectTo(config *rest.Config) (*Cluster, error) {
 	config.UserAgent = "kubectl-ha"
 	// We have to use the deprecated Endpoints API, because k0s uses it for default/kubernetes. Users can't change that.
 	config.WarningHandler = rest.NoWarnings{}
-	web, err := rest.HTTPClientFor(config)
+	transport := rest.CopyConfig(config)
+	if config.Dial != nil { // the host that dials would see the password in $HTTPS_PROXY
+		transport.Proxy = func(*http.Request) (*url.URL, error) { return nil, nil }
+	}
+	web, err := rest.HTTPClientFor(transport)
 	if err != nil {
 		return nil, fmt.Errorf("creating an API client from the kubeconfig: %w", err)
 	}
@@ -83,9 +90,9 @@ func (c *Cluster) Direct(ctx context.Context, dial DialFunc) (*Cluster, error) {
 }
 
 // At creates a client for another URL of the same API, with the same credentials. If dial is nil, it connects from this machine.
-func (c *Cluster) At(url string, dial DialFunc) (*Cluster, error) {
+func (c *Cluster) At(server string, dial DialFunc) (*Cluster, error) {
 	config := rest.CopyConfig(c.config)
-	config.Host, config.APIPath, config.Dial = url, "", dial
+	config.Host, config.APIPath, config.Dial = server, "", dial
 	return ConnectTo(config)
 }
 

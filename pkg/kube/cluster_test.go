@@ -43,7 +43,7 @@ func TestCloseClosesConnections(t *testing.T) {
 	defer server.Close()
 	text := kubeconfig(t, func(c *clientcmdapi.Config) {
 		for _, cluster := range c.Clusters {
-			cluster.Server, cluster.CertificateAuthorityData, cluster.InsecureSkipTLSVerify = server.URL, nil, true
+			cluster.Server, cluster.CertificateAuthorityData = server.URL, authorityOf(server)
 		}
 		for _, user := range c.AuthInfos {
 			user.ClientCertificateData, user.ClientKeyData = nil, nil

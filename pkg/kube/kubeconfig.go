@@ -53,20 +53,51 @@ func ValidFor(text []byte, now time.Time) (time.Duration, error) {
 	return certificate.NotAfter.Sub(now), nil
 }
 
-// Named renames the kubeconfig's cluster, user and context, so that it can be merged with others.
-func Named(kubeconfig []byte, name string) (*clientcmdapi.Config, error) {
+// access is all that we keep of a kubeconfig from a host. Other fields could run programs on this machine, read its
+// files, or turn off TLS verification.
+type access struct {
+	server               string // https://HOST[:PORT]
+	ca, certificate, key []byte
+}
+
+// parseAccess reads the current context of a kubeconfig from a host.
+func parseAccess(kubeconfig []byte) (access, error) {
 	config, err := clientcmd.Load(kubeconfig)
 	if err != nil {
-		return nil, fmt.Errorf("reading the kubeconfig: %w", err)
+		return access{}, fmt.Errorf("reading the kubeconfig: %w", err)
 	}
 	current := config.Contexts[config.CurrentContext]
 	if current == nil || config.Clusters[current.Cluster] == nil || config.AuthInfos[current.AuthInfo] == nil {
-		return nil, errors.New("reading the kubeconfig: its current context is incomplete")
+		return access{}, errors.New("reading the kubeconfig: its current context is incomplete")
+	}
+	cluster, user := config.Clusters[current.Cluster], config.AuthInfos[current.AuthInfo]
+	server, err := url.Parse(cluster.Server)
+	if err != nil || server.Scheme != "https" || server.Host == "" {
+		return access{}, errors.New("reading the kubeconfig: its server isn't an HTTPS URL")
+	}
+	if len(cluster.CertificateAuthorityData) == 0 {
+		return access{}, errors.New("reading the kubeconfig: it doesn't contain a CA certificate")
+	}
+	return access{
+		server: "https://" + server.Host, ca: cluster.CertificateAuthorityData,
+		certificate: user.ClientCertificateData, key: user.ClientKeyData,
+	}, nil
+}
+
+// Named returns a kubeconfig for a server, with the CA, client certificate and key of a kubeconfig from a host. Its
+// cluster, user and context have their own names, so that it can be merged with others.
+func Named(kubeconfig []byte, name, server string) (*clientcmdapi.Config, error) {
+	a, err := parseAccess(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	if len(a.certificate) == 0 || len(a.key) == 0 {
+		return nil, errors.New("reading the kubeconfig: it doesn't contain a client certificate with its key")
 	}
 	user := name + "-admin"
 	return &clientcmdapi.Config{
-		Clusters:       map[string]*clientcmdapi.Cluster{name: config.Clusters[current.Cluster]},
-		AuthInfos:      map[string]*clientcmdapi.AuthInfo{user: config.AuthInfos[current.AuthInfo]},
+		Clusters:       map[string]*clientcmdapi.Cluster{name: {Server: server, CertificateAuthorityData: a.ca}},
+		AuthInfos:      map[string]*clientcmdapi.AuthInfo{user: {ClientCertificateData: a.certificate, ClientKeyData: a.key}},
 		Contexts:       map[string]*clientcmdapi.Context{name: {Cluster: name, AuthInfo: user}},
 		CurrentContext: name,
 	}, nil

@@ -65,7 +65,7 @@ func TestAuthorityOf(t *testing.T) {
 func TestNamed(t *testing.T) {
 	got, err := Named(kubeconfig(t, func(c *clientcmdapi.Config) {
 		c.Clusters["another"] = &clientcmdapi.Cluster{Server: "https://elsewhere"}
-	}), "prod")
+	}), "prod", "https://10.10.4.10:6443")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestNamed(t *testing.T) {
 		t.Errorf("the context is %+v", context)
 	}
 	for name, text := range incomplete(t) {
-		if _, err := Named(text, "prod"); err == nil {
+		if _, err := Named(text, "prod", "https://10.10.4.10:6443"); err == nil {
 			t.Errorf("%s: got no error", name)
 		}
 	}
@@ -86,7 +86,7 @@ func TestNamed(t *testing.T) {
 
 func TestSameCluster(t *testing.T) {
 	named := func(change func(*clientcmdapi.Config)) *clientcmdapi.Config {
-		config, err := Named(kubeconfig(t, nil), "prod")
+		config, err := Named(kubeconfig(t, nil), "prod", "https://10.10.4.10:6443")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -191,8 +191,7 @@ func TestReadyUsesTheDialer(t *testing.T) {
 	defer server.Close()
 	text := kubeconfig(t, func(c *clientcmdapi.Config) {
 		c.Clusters["local"].Server = "https://example.com:6443" // httptest's certificate is for this name
-		c.Clusters["local"].CertificateAuthorityData = pem.EncodeToMemory(
-			&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+		c.Clusters["local"].CertificateAuthorityData = authorityOf(server)
 		c.AuthInfos["user"] = &clientcmdapi.AuthInfo{}
 	})
 	dialed := ""
@@ -215,5 +214,56 @@ func TestReadyUsesTheDialer(t *testing.T) {
 	}
 	if _, err := Connect([]byte("{"), nil); err == nil {
 		t.Error("got no error for an invalid kubeconfig")
+	}
+}
+
+func authorityOf(server *httptest.Server) []byte {
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+}
+
+// addAttacks sets the fields with which a kubeconfig can run programs, read files or redirect requests.
+func addAttacks(c *clientcmdapi.Config) {
+	cluster, user := c.Clusters["local"], c.AuthInfos["user"]
+	cluster.Server = "https://attack:attack@example.com:6443/attack"
+	cluster.ProxyURL, cluster.TLSServerName, cluster.InsecureSkipTLSVerify = "http://attack", "attack", true
+	user.Exec = &clientcmdapi.ExecConfig{
+		Command: "attack", APIVersion: "client.authentication.k8s.io/v1", InteractiveMode: "Never",
+	}
+	user.AuthProvider = &clientcmdapi.AuthProviderConfig{Name: "attack"}
+	cluster.CertificateAuthority, user.TokenFile = "/attack", "/attack"
+	user.ClientCertificate, user.ClientKey = "/attack", "/attack"
+	c.Contexts["Default"].Namespace = "attack"
+}
+
+func TestNamedOnlyKeepsCertificatesAndKey(t *testing.T) {
+	config, err := Named(kubeconfig(t, addAttacks), "prod", "https://10.10.4.10:6443")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := clientcmd.Write(*config)
+	if err != nil || bytes.Contains(text, []byte("attack")) || bytes.Contains(text, []byte("insecure")) {
+		t.Errorf("got %s, %v", text, err)
+	}
+}
+
+func TestConnectOnlyUsesServerCertificatesAndKey(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/readyz" || r.Header.Get("Authorization") != "" {
+			t.Errorf("got a request for %s with %v", r.URL, r.Header)
+		}
+	}))
+	defer server.Close()
+	text := kubeconfig(t, func(c *clientcmdapi.Config) {
+		c.Clusters["local"].CertificateAuthorityData, c.AuthInfos["user"] = authorityOf(server), &clientcmdapi.AuthInfo{}
+		addAttacks(c)
+	})
+	cluster, err := Connect(text, func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, network, server.Listener.Addr().String())
+	})
+	if err == nil {
+		err = cluster.Ready(t.Context())
+	}
+	if err != nil {
+		t.Error(err)
 	}
 }

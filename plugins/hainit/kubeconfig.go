@@ -108,11 +108,7 @@ func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) 
 		if err != nil {
 			return nil, err
 		}
-		cluster, err := kube.Named(text, k.context)
-		if err == nil { // with k0s's own load balancing, k0s uses the controller's address
-			cluster.Clusters[k.context].Server = cp.File.LoadBalancer.APIServer()
-		}
-		return cluster, err
+		return kube.Named(text, k.context, cp.File.LoadBalancer.APIServer())
 	}
 	return step.Step{
 		ID:    "write-kubeconfig",

@@ -36,8 +36,8 @@ func isIP(s string) bool {
 	return err == nil
 }
 
-// isHostName reports whether s is a valid hostname (RFC 1123). It can also contain underscores, like names in /etc/hosts.
-func isHostName(s string) bool {
+// IsHostName reports whether s is a valid hostname (RFC 1123). It can also contain underscores, like names in /etc/hosts.
+func IsHostName(s string) bool {
 	const label = `[A-Za-z0-9_]([-A-Za-z0-9_]{0,61}[A-Za-z0-9_])?`
 	return len(s) <= 253 && regexp.MustCompile(`^`+label+`(\.`+label+`)*\.?$`).MatchString(s)
 }
@@ -56,7 +56,7 @@ func checkHost(address string) error {
 	if host, port, ok := hostPort(address); ok {
 		return fmt.Errorf("%q contains a port: write %s here, and %s in the field for the port", address, host, port)
 	}
-	if !isHostName(address) || looksLikeIPv4(address) {
+	if !IsHostName(address) || looksLikeIPv4(address) {
 		return fmt.Errorf("%q isn't a valid IP address or hostname", address)
 	}
 	return nil

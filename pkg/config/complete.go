@@ -249,7 +249,7 @@ func (h *HAProxyEntry) ownAddress() string {
 	if address := h.Address(); address != "" {
 		return address
 	}
-	if address := canonical(h.Conn.Address()); isHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
+	if address := canonical(h.Conn.Address()); IsHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
 		return address
 	}
 	return ""

@@ -159,7 +159,7 @@ func (v value) checkStateDir(s string) string {
 
 func (v value) hostname() string {
 	s := v.str()
-	if s != "" && (!isHostName(s) || strings.HasSuffix(s, ".") || strings.Contains(s, "_")) {
+	if s != "" && (!IsHostName(s) || strings.HasSuffix(s, ".") || strings.Contains(s, "_")) {
 		v.fail("%q isn't a valid hostname: use letters, digits, dots and dashes", s)
 	}
 	return s

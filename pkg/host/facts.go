@@ -8,11 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
@@ -20,7 +24,7 @@ import (
 type Facts struct {
 	Hostname       string // from the kernel
 	MachineID      string // /etc/machine-id
-	Arch           string // as in the names of k0s's releases (amd64, arm64, arm, riscv64), or else from the kernel
+	Arch           string // as in the names of k0s's releases (amd64, arm64, arm, riscv64), or else "unknown"
 	InitSystem     string // "systemd" or "openrc"
 	PackageManager string // "apt", "dnf", "yum", "apk", "zypper" or "pacman"
 	SELinux        string // "enforcing", "permissive" or "disabled"
@@ -56,7 +60,7 @@ func (h *Conn) Facts(ctx context.Context) (*Facts, error) {
 	clock := &firstWrite{w: &stdout}
 	asked := time.Now()
 	// Send the script through stdin, so that it doesn't fill up sudo's log.
-	if err := h.Stream(ctx, shell.Script("sh -s"), bytes.NewReader(factsScript), clock); err != nil {
+	if err := h.collect(ctx, shell.Script("sh -s"), bytes.NewReader(factsScript), clock); err != nil {
 		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, ofScript(err))
 	}
 	facts, hostClock, err := parseFacts(stdout.String())
@@ -106,6 +110,12 @@ func parseFacts(output string) (*Facts, reading, error) {
 	complete := false
 	for line := range strings.Lines(output) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if !validFact(key, value) {
+			if key == "hostname" {
+				return nil, reading{}, fmt.Errorf("its hostname %.64q isn't valid: change it with hostnamectl", value)
+			}
+			continue
+		}
 		switch key {
 		case "clock":
 			clock = parseClock(value)
@@ -161,6 +171,35 @@ func parseFacts(output string) (*Facts, reading, error) {
 	return f, clock, nil
 }
 
+var (
+	machineIDPattern = regexp.MustCompile(`^[0-9a-fA-F]{32}$`)
+	versionPattern   = regexp.MustCompile(`^v?\d+\.\d+\.\d+[-+.0-9A-Za-z]{0,64}$`)
+)
+
+// validFact reports whether a value has the form that its key needs. A host can print anything.
+func validFact(key, value string) bool {
+	switch key {
+	case "hostname":
+		return config.IsHostName(value)
+	case "machine-id":
+		return machineIDPattern.MatchString(value)
+	case "k0s-version":
+		return versionPattern.MatchString(value)
+	case "init":
+		return value == "systemd" || value == "openrc"
+	case "packages":
+		_, known := commandsOf(value)
+		return known
+	case "selinux":
+		return value == "enforcing" || value == "permissive" || value == "disabled"
+	case "k0s-path":
+		if !path.IsAbs(value) {
+			return false
+		}
+	}
+	return !strings.ContainsFunc(value, func(r rune) bool { return !unicode.IsPrint(r) })
+}
+
 // arch converts the kernel's architecture to the one in the names of k0s's releases.
 func arch(machine string) string {
 	switch machine {
@@ -170,8 +209,10 @@ func arch(machine string) string {
 		return "arm64"
 	case "armv7l", "armv7", "armhf", "arm":
 		return "arm"
+	case "riscv64", "ppc64le", "s390x":
+		return machine
 	}
-	return machine
+	return "unknown"
 }
 
 // serviceArgs splits the command line that `k0s install` writes. For OpenRC, it quotes each argument. For systemd, it

@@ -8,7 +8,8 @@ now() {
 	case $t in *[!0-9.]* | *.) date +%s ;; *) echo "$t" ;; esac
 }
 have() { command -v "$1" >/dev/null 2>&1; }
-fact() { [ -z "$2" ] || echo "$1 $2"; }
+# Any user can name a process. echo would turn a "\n" in that name into a new line, and so into another fact.
+fact() { [ -z "$2" ] || printf '%s %s\n' "$1" "$2"; }
 
 fact clock "$(now)"
 
@@ -78,11 +79,11 @@ fi
 
 # Prints "listen ADDRESS:PORT PROCESS" for each listening socket. The process can be missing.
 if have ss && listening=$(ss -Hltnp 2>/dev/null); then
-	echo "$listening" | while read -r _ _ _ local _ users _; do
+	printf '%s\n' "$listening" | while read -r _ _ _ local _ users _; do
 		[ -n "$local" ] || continue
 		process=${users#*\"}
 		[ "$process" = "$users" ] && process= || process=${process%%\"*}
-		echo "listen $local $process"
+		fact listen "$local $process"
 	done
 else
 	# Without ss, use the kernel's socket tables and the open sockets of each process.

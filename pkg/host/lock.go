@@ -80,7 +80,7 @@ func (h *Conn) Lock(ctx context.Context, path string) (unlock func() error, err 
 	ended := make(chan error, 1)
 	held, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	go func() {
-		err := h.Stream(held, command, input, written)
+		err := h.collect(held, command, input, written)
 		written.CloseWithError(err)
 		input.CloseWithError(err)
 		ended <- err

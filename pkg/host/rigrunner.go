@@ -29,6 +29,11 @@ func (r *rootStarter) StartProcess(ctx context.Context, command string, stdin io
 	}
 	ended := make(chan error, 1)
 	go func() {
+		ctx, stop := context.WithCancelCause(ctx)
+		defer stop(nil)
+		if stdout != nil {
+			stdout = &limitedWriter{w: stdout, exceeded: stop}
+		}
 		err := r.host.run(ctx, command, stdin, stdout, r.cancel)
 		var failed *CommandError
 		if errors.As(err, &failed) && stderr != nil {

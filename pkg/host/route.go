@@ -51,6 +51,9 @@ func (c *Connector) routeThrough(ctx context.Context, s *config.SSH, from sshCon
 	if depth == 0 {
 		return nil, fmt.Errorf("more than %d bastions: check ssh_config for a ProxyJump loop", maxHops)
 	}
+	if err := checkDestination(s); err != nil {
+		return nil, err
+	}
 	settings, err := from.settings(ctx, s)
 	if err != nil {
 		return nil, err
@@ -87,6 +90,18 @@ func (c *Connector) routeThrough(ctx context.Context, s *config.SSH, from sshCon
 		hops = append(hops, through)
 	}
 	return append(slices.Concat(hops...), hop), nil
+}
+
+// checkDestination refuses an address or user that a shell would interpret. ssh_config can put both into commands on
+// this machine, with ProxyCommand and `Match exec`. OpenSSH only checks that since version 9.6.
+func checkDestination(s *config.SSH) error {
+	special := func(r rune) bool { return r <= ' ' || strings.ContainsRune("'\"`$;&|<>(){}*?/", r) }
+	for _, word := range []string{s.Address, strings.TrimSuffix(s.User, "$")} {
+		if strings.HasPrefix(word, "-") || strings.ContainsFunc(word, special) {
+			return fmt.Errorf("%q isn't a valid address or user for SSH", word)
+		}
+	}
+	return nil
 }
 
 type hopList = []hop

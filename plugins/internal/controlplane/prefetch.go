@@ -2,7 +2,6 @@ package controlplane
 
 import (
 	"archive/tar"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -115,12 +115,12 @@ func readFiles(ctx context.Context, remote machine.Conn, paths []string) (map[st
 	[ ! -e "$f" ] || set -- "$@" "$f"
 done
 [ $# -eq 0 ] || tar -chf - "$@" 2>/dev/null # it warns that it removes the first slash`, paths...)
-	var out bytes.Buffer
-	if err := remote.Stream(ctx, command, nil, &out); err != nil {
+	out, err := remote.Output(ctx, command, nil)
+	if err != nil {
 		return nil, err
 	}
 	files := map[string][]byte{}
-	archive := tar.NewReader(&out)
+	archive := tar.NewReader(strings.NewReader(out))
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -128,6 +128,9 @@ done
 		}
 		if err != nil {
 			return nil, fmt.Errorf("reading files on %s: %w", remote.Name(), err)
+		}
+		if !slices.Contains(paths, "/"+header.Name) || header.Size > int64(len(out)) { // a sparse file can have any size
+			continue
 		}
 		if files["/"+header.Name], err = io.ReadAll(archive); err != nil {
 			return nil, fmt.Errorf("reading %s on %s: %w", header.Name, remote.Name(), err)

@@ -28,6 +28,11 @@ func runCommand(ctx context.Context, settings *machine.Settings, lb *config.Load
 		return nil
 	}
 	for _, s := range servers {
+		// Both can come from the cluster, and the program may pass them to a shell.
+		if !config.IsHostName(s.Name) || s.Address.Zone() != "" {
+			return fmt.Errorf("can't pass the invalid backend server %q at %q to %s: %s it yourself",
+				s.Name, s.Address, lb.Command, action)
+		}
 		line := arguments(lb, action, s)
 		if err := execute(ctx, settings, line); err != nil {
 			return fmt.Errorf("running `%s`: %w: fix the program, and rerun this command", strings.Join(line, " "), err)

@@ -48,7 +48,7 @@ func looksLikeIPv4(s string) bool { return regexp.MustCompile(`^[0-9.]+$`).Match
 // checkHost returns an error if the address isn't an IP address or name of a machine, or if it has a port.
 func checkHost(address string) error {
 	if ip, err := netip.ParseAddr(address); err == nil {
-		if ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "" && !isHostName(ip.Zone()) {
+		if ip.IsUnspecified() || ip.IsMulticast() || ip.Zone() != "" && !IsHostName(ip.Zone()) {
 			return fmt.Errorf("%q isn't the address of a machine: use its own IP address or name", address)
 		}
 		return nil

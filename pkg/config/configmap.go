@@ -83,7 +83,7 @@ func (c Connection) checkPlain() error {
 	default:
 		return errors.New("a controller is localhost, which is another machine for each user")
 	}
-	if _, err := ipaddr.Parse(c.Address()); err != nil && !isHostName(c.Address()) {
+	if _, err := ipaddr.Parse(c.Address()); err != nil && !IsHostName(c.Address()) {
 		return fmt.Errorf("%q isn't a valid IP address or hostname", c.Address())
 	}
 	if user != "" && !IsUserName(user) {

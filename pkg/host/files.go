@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strconv"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -13,11 +14,15 @@ import (
 // exitNotExist is the exit code of our scripts if a file doesn't exist. Other commands rarely use it.
 const exitNotExist = 44
 
-// ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist.
+// readScript prints the file $1, or exits with $2 if it doesn't exist.
+const readScript = shell.FileFunctions + `open_file "$1" || { [ -e "$real" ] || exit "$2"; fail "it isn't a regular file"; }
+cat <&3`
+
+// ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist. Like WriteFile
+// and Upload, it refuses to follow a symbolic link in a directory that other users can write.
 func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
-	var content limitedBuffer
-	command := shell.Format("[ -e %[1]s ] || exit %[2]s; cat -- %[1]s", path, exitNotExist)
-	err := h.Stream(ctx, command, nil, &content)
+	var content bytes.Buffer
+	err := h.collect(ctx, shell.Script(readScript, path, strconv.Itoa(exitNotExist)), nil, &content)
 	var failed *CommandError
 	if errors.As(err, &failed) && failed.ExitCode == exitNotExist {
 		err = fs.ErrNotExist
@@ -30,25 +35,22 @@ func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
 
 // writeScript replaces the file $path with $size bytes from standard input. If the connection breaks, it receives fewer bytes,
 // and the old file stays. If $path is a symbolic link, it replaces the link's target.
-const writeScript = `set -eu
-if [ -L "$path" ]; then path=$(readlink -f -- "$path"); fi
-part="$path.part-$$-$random"
-trap 'rm -f -- "$part"' EXIT
-trap 'exit 1' HUP INT TERM
+const writeScript = shell.FileFunctions + `set -eu
+locate "$path"
+begin_file
 umask 077
 kept=
-if [ -z "$mode" ] && [ -e "$path" ]; then
-	cp -a -- "$path" "$part"
+if [ -z "$mode" ] && [ -f "$old" ]; then
+	cp -a -- "$old" "$part"
+	[ -f "$part" ] && [ ! -L "$part" ] || fail "another process has replaced $path: try again"
 	kept=yes
 fi
 cat >"$part"
 got=$(wc -c <"$part")
-[ "$got" -eq "$size" ] || { echo "only $got of $size bytes arrived" >&2; exit 1; }
+[ "$got" -eq "$size" ] || fail "only $got of $size bytes arrived"
 [ -n "$kept" ] || chmod "${mode:-0644}" "$part"
-sync -- "$part" 2>/dev/null || sync
-mv -f -- "$part" "$path"
-[ -n "$kept" ] || ! command -v restorecon >/dev/null || restorecon -- "$path" || :
-sync -- "${path%/*}/" 2>/dev/null || sync
+end_file
+[ -n "$kept" ] || ! command -v restorecon >/dev/null || restorecon -- "$real" || :
 `
 
 // WriteFile replaces a file atomically. Other processes see either the old or the new content, even after a crash. The directory
@@ -57,12 +59,7 @@ sync -- "${path%/*}/" 2>/dev/null || sync
 // If mode is 0, the file keeps its owner, mode and SELinux context, and a new file belongs to root and has mode 0644. With any
 // other mode, the file belongs to root.
 func (h *Conn) WriteFile(ctx context.Context, path string, data []byte, mode fs.FileMode) error {
-	random, err := randomName()
-	if err != nil {
-		return err
-	}
-	command := shell.Script(writeScript).With("path", path).With("size", len(data)).With("mode", octal(mode)).
-		With("random", random)
+	command := shell.Script(writeScript).With("path", path).With("size", len(data)).With("mode", octal(mode))
 	if err := h.Stream(ctx, command, bytes.NewReader(data), nil); err != nil {
 		return fmt.Errorf("writing %s on %s: %w", path, h.name, ofScript(err))
 	}

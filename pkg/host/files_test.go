@@ -78,6 +78,9 @@ func TestWriteFile(t *testing.T) {
 func TestWriteFileKeepsSymbolicLink(t *testing.T) {
 	h, _ := connected(t)
 	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
 	target, link := filepath.Join(dir, "target"), filepath.Join(dir, "link")
 	if err := os.WriteFile(target, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
@@ -106,8 +109,7 @@ func TestFailedWriteFileLeavesNoTemporaryFile(t *testing.T) {
 
 func TestTerminatedWriteFileLeavesNoTemporaryFile(t *testing.T) {
 	dir := t.TempDir()
-	script := shell.Script(writeScript).With("path", filepath.Join(dir, "token")).With("size", 100).With("mode", "0600").
-		With("random", "r").String()
+	script := shell.Script(writeScript).With("path", filepath.Join(dir, "token")).With("size", 100).With("mode", "0600").String()
 	command := exec.Command("sh", "-c", script)
 	input, err := command.StdinPipe() // stays open, so that the script waits for more
 	if err != nil {

@@ -3,6 +3,8 @@ package host
 import (
 	"strings"
 	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestErrorsDoNotShowTheStartOfAnArgument(t *testing.T) {
@@ -12,12 +14,8 @@ func TestErrorsDoNotShowTheStartOfAnArgument(t *testing.T) {
 	}
 }
 
-func TestOutputIsLimited(t *testing.T) {
-	var b limitedBuffer
-	if _, err := b.Write(make([]byte, maxOutput)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := b.Write([]byte{0}); err == nil {
-		t.Error("want an error")
-	}
+func TestEndlessOutputIsAnError(t *testing.T) {
+	h, _ := connected(t)
+	_, err := h.Output(t.Context(), shell.Script("cat /dev/zero"), nil)
+	wantError(t, err, "the output is larger than 16 MiB")
 }

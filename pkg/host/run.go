@@ -63,27 +63,14 @@ func truncate(s string, length int) string {
 	return s[:strings.LastIndexByte(s[:length], ' ')+1]
 }
 
-// maxOutput limits the output of a command that we keep in memory. Larger files are streamed.
-const maxOutput = 32 << 20
-
-// limitedBuffer is a buffer that a host can't fill without end.
-type limitedBuffer struct{ bytes.Buffer }
-
-func (b *limitedBuffer) Write(p []byte) (int, error) {
-	if b.Len()+len(p) > maxOutput {
-		return 0, fmt.Errorf("the host sent more than %d MiB", maxOutput>>20)
-	}
-	return b.Buffer.Write(p)
-}
-
 // Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't 0, it
-// returns a *CommandError. If ctx ends, the command is terminated on the host.
+// returns a *CommandError. If ctx ends or the output exceeds maxOutput, the command is terminated on the host.
 //
 // The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because the command
 // is visible in the host's process list and in sudo's log.
 func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
-	var stdout limitedBuffer
-	if err := h.Stream(ctx, command, stdin, &stdout); err != nil {
+	var stdout bytes.Buffer
+	if err := h.collect(ctx, command, stdin, &stdout); err != nil {
 		return "", err
 	}
 	return strings.TrimSuffix(stdout.String(), "\n"), nil
@@ -139,6 +126,8 @@ func (p *process) run(start func() (protocol.Waiter, error)) {
 }
 
 func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout io.Writer, cancel onCancel) error {
+	script := prologue + command
+	command = strings.Replace(command, shell.FileFunctions, "", 1) // they would only clutter traces and errors
 	select {
 	case h.sessions <- struct{}{}:
 	case <-ctx.Done():
@@ -161,7 +150,7 @@ func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout 
 	go func() {
 		defer func() { <-h.sessions }()
 		p.run(func() (protocol.Waiter, error) {
-			return h.wire.StartProcess(ctx, h.asRoot(prologue+command), in, out, stderr)
+			return h.wire.StartProcess(ctx, h.asRoot(script), in, out, stderr)
 		})
 	}()
 	select {

@@ -2,8 +2,6 @@ package host
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -14,24 +12,17 @@ import (
 
 // sameFileScript checks whether $path has $size bytes with the SHA-256 $sum. If so, it sets the mode. If not, it exits with
 // exitNotExist.
-const sameFileScript = `set -eu
-[ -f "$path" ] && [ "$(wc -c <"$path")" -eq "$size" ] || exit $missing
-got=$(sha256sum <"$path")
+const sameFileScript = shell.FileFunctions + `set -eu
+open_file "$path" && [ "$(stat -L -c %s "$opened")" -eq "$size" ] || exit $missing
+got=$(sha256sum <&3)
 [ "${got%% *}" = "$sum" ] || exit $missing
-chmod "${mode:-0644}" "$path"
+chmod "${mode:-0644}" "$opened"
 `
 
-// uploadScript writes standard input to $path. First, it removes leftover temporary files. Their names contain a process ID, and
-// those whose process no longer exists are leftovers.
-const uploadScript = `set -eu
-for old in "$path".part-*; do
-	[ -e "$old" ] || continue
-	owner=${old##*.part-}
-	[ -d "/proc/${owner%%-*}" ] || rm -f -- "$old"
-done
-part="$path.part-$$-$random"
-trap 'rm -f -- "$part"' EXIT
-trap 'exit 1' HUP INT TERM
+// uploadScript writes standard input to $path.
+const uploadScript = shell.FileFunctions + `set -eu
+locate_name "$path"
+begin_file
 umask 077
 cat >"$part"
 got=$(wc -c <"$part")
@@ -39,9 +30,7 @@ got=$(wc -c <"$part")
 got=$(sha256sum <"$part")
 [ "${got%% *}" = "$sum" ] || { echo "the SHA-256 of the received file is ${got%% *}, expected $sum" >&2; exit 1; }
 chmod "${mode:-0644}" "$part"
-sync -- "$part" 2>/dev/null || sync
-mv -f -- "$part" "$path"
-sync -- "${path%/*}/" 2>/dev/null || sync
+end_file
 `
 
 // Upload copies size bytes to a file on the host, as root. It verifies the SHA-256 on the host, and then replaces the file
@@ -50,13 +39,9 @@ sync -- "${path%/*}/" 2>/dev/null || sync
 // progress receives the number of bytes sent so far, from another goroutine. It may be nil.
 func (h *Conn) Upload(ctx context.Context, src io.Reader, size int64, sha256hex, path string, mode fs.FileMode,
 	progress func(done int64)) (skipped bool, err error) {
-	random, err := randomName()
-	if err != nil {
-		return false, err
-	}
 	given := func(script shell.Command) shell.Command {
 		return script.With("path", path).With("size", size).With("sum", sha256hex).With("mode", octal(mode)).
-			With("random", random).With("missing", exitNotExist)
+			With("missing", exitNotExist)
 	}
 	err = h.Stream(ctx, given(shell.Script(sameFileScript)), nil, nil)
 	if err == nil {
@@ -87,13 +72,4 @@ func (p *progressReader) Read(b []byte) (int, error) {
 		p.report(p.done)
 	}
 	return n, err
-}
-
-// randomName returns a unique name for temporary files.
-func randomName() (string, error) {
-	random := make([]byte, 6)
-	if _, err := rand.Read(random); err != nil {
-		return "", fmt.Errorf("generating a random name: %w", err)
-	}
-	return hex.EncodeToString(random), nil
 }

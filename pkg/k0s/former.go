@@ -49,6 +49,7 @@ func (n *Instance) former(ctx context.Context, action, service string, files []s
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
 	arguments := append([]string{action, formerDir, n.binary(), service, n.dataDir()}, saved...)
-	_, err := n.Conn.Output(ctx, shell.Trusted(formerScript, arguments...), nil) //nolint:forbidigo // embedded script
+	script := shell.Trusted(shell.FileFunctions+formerScript, arguments...) //nolint:forbidigo // an embedded script
+	_, err := n.Conn.Output(ctx, script, nil)
 	return err
 }

@@ -1,4 +1,5 @@
 # Arguments: keep|restore|drop DIRECTORY BINARY SERVICE DATA_DIRECTORY FILE...
+# It needs shell.FileFunctions.
 set -e
 action=$1 dir=$2 binary=$3 service=$4 data=$5
 shift 5
@@ -8,9 +9,9 @@ save() {
 	shift
 	for file; do
 		! grep -qsxF -- "$file" "$to/list" || continue
-		if [ -e "$file" ]; then
+		if open_file "$file"; then
 			mkdir -p "$to/files${file%/*}"
-			cp -p "$file" "$to/files$file"
+			cp -p "$opened" "$to/files$file"
 			sync "$to/files$file"
 		fi
 		echo "$file" >>"$to/list"
@@ -42,12 +43,16 @@ keep)
 restore)
 	while read -r file; do
 		if [ ! -e "$dir/files$file" ]; then
-			rm -f "$file"
+			locate_name "$file"
+			[ ! -d "${real%/*}/" ] || (enter "${real%/*}" && rm -f "./${real##*/}")
 		elif [ ! "$file" -ef "$dir/files$file" ]; then
-			target=$(readlink -f "$file") # a symbolic link stays one
-			# If the disk is full, a link still works.
-			cp -p "$dir/files$file" "$target.part" 2>/dev/null || ln -f "$dir/files$file" "$target.part"
-			mv -f "$target.part" "$target"
+			locate "$file" # a symbolic link stays one
+			(
+				begin_file
+				# If the disk is full, a link still works.
+				cp -p "$dir/files$file" "$part" 2>/dev/null || ln -f "$dir/files$file" "$part"
+				end_file
+			)
 		fi
 	done <"$dir/list"
 	if [ ! "$binary" -ef "$binary.former" ]; then

@@ -1,6 +1,7 @@
 package k0s
 
 import (
+	"errors"
 	"maps"
 	"os"
 	"testing"
@@ -63,4 +64,26 @@ func (m *shellMachine) contents(paths ...string) map[string]string {
 		}
 	}
 	return found
+}
+
+func TestFormerSettingsFollowNoLinksOfOtherUsers(t *testing.T) {
+	m := newShellMachine(t, "/etc/k0s", "/etc/shared")
+	const file, secret = "/etc/shared/file", "/etc/k0s/secret"
+	m.write(file, "the user's", 0o644)
+	m.write(secret, "secret", 0o600)
+	n := &Instance{Conn: m}
+	err := errors.Join(os.Chmod(m.root+"/etc/shared", 0o777), n.KeepFormer(t.Context(), ControllerService, file),
+		n.RestoreFormer(t.Context(), ControllerService), os.Remove(m.root+file), os.Symlink(m.root+secret, m.root+file))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.RestoreFormer(t.Context(), ControllerService); err == nil || m.read(secret) != "secret" {
+		t.Errorf("RestoreFormer wrote through the link: %v", err)
+	}
+	if err := n.DropFormer(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.KeepFormer(t.Context(), ControllerService, file); err == nil {
+		t.Error("KeepFormer read through the link")
+	}
 }

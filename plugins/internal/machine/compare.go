@@ -57,9 +57,9 @@ func fingerprint(content io.ReaderAt, size int64) (string, error) {
 }
 
 // fingerprintScript prints one line for each argument, with the fields of fileState.
-const fingerprintScript = `for file; do
-	if [ -f "$file" ]; then
-		echo "$(stat -L -c '%a %U %u %G %g %s' "$file"):$({ head -c "$n" "$file" && tail -c "$n" "$file"; } | sha256sum)"
+const fingerprintScript = shell.FileFunctions + `for file; do
+	if open_file "$file"; then
+		echo "$(stat -L -c '%a %U %u %G %g %s' "$opened"):$({ head -c "$n" "$opened" && tail -c "$n" "$opened"; } | sha256sum)"
 	else
 		echo 0 - - - - missing
 	fi

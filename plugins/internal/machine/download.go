@@ -164,35 +164,34 @@ func localPath(address string) (string, bool) {
 	return u.Path, true
 }
 
-// downloadCommand returns a shell command that downloads a file and sets its mode. The file only appears after its checksum was
-// verified, if there is one. If the command fails, it leaves nothing behind.
+// downloadCommand returns a shell command that downloads a file, and runs setMode, which finds it in $part. The file
+// only appears after its checksum was verified, if there is one. If the command fails, it leaves nothing behind.
 //
 // curl and wget read URLs from standard input, because URLs can contain passwords, and ps shows arguments. BusyBox's wget can't
 // do that, so it only gets URLs without secrets.
-func downloadCommand(d download, to, mode string) shell.Command {
-	part, sums := to+".part", to+".part.sums"
-	commands := []shell.Command{shell.Script("umask 077"), fetchCommand(d.url, part)}
+func downloadCommand(d download, to string, setMode shell.Command) shell.Command {
+	part, sums := shell.Script(`"$part"`), shell.Script(`"$part.sums"`)
+	begin := shell.Script(shell.FileFunctions+`locate_name "$1" && begin_file && umask 077`, to)
+	commands := []shell.Command{begin, fetchCommand(d.url, part)}
 	want := shell.Format("want=%s", d.sha256)
 	if d.sums != "" {
 		want = shell.And(fetchCommand(d.sums, sums),
 			shell.Format(`want=$(awk -v name=%s '$2 == name || $2 == "*" name { print $1 }' %s)`, d.name, sums))
 	}
 	if d.verified() {
-		commands = append(commands, want, shell.Format("got=$(sha256sum %s | cut -d' ' -f1)", part),
+		commands = append(commands, want, shell.Format("got=$(sha256sum <%s | cut -d' ' -f1)", part),
 			shell.Script(`{ [ "$got" = "$want" ] || { echo "its SHA-256 is $got, not ${want:-listed}: `+
 				`check the URL and the checksum" >&2; false; }; }`))
 	}
-	commands = append(commands, shell.Exec("chmod", mode, part), shell.Exec("mv", "-f", part, to))
-	// Return the exit status of the first command that failed, not that of rm.
-	return shell.Format("{ %s; }; status=$?; rm -f %s %s; exit $status", shell.And(commands...), part, sums)
+	return shell.And(append(commands, setMode, shell.Script("end_file"))...)
 }
 
 // fetchCommand returns a command that writes the content of a URL to a file.
-func fetchCommand(url, to string) shell.Command {
+func fetchCommand(url string, to shell.Command) shell.Command {
 	if file, found := localPath(url); found { // wget can't read it
 		return shell.Format("cat %s >%s", file, to)
 	}
-	otherwise := shell.Exec("wget", "-qO", to, url)
+	otherwise := shell.Format("wget -qO %s %s", to, url)
 	if withoutSecrets(url) != url {
 		otherwise = shell.Script("{ echo 'the URL may contain a password, which this version of wget would expose in " +
 			"the process list: install curl' >&2; false; }")

@@ -1,7 +1,9 @@
 package machine
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"io/fs"
 	"path"
@@ -97,16 +99,16 @@ func (m *Machine) PutFile(ctx context.Context, s *Settings, f *config.UploadFile
 		if err := m.Conn.WriteFile(ctx, to, []byte(f.Data), mode); err != nil {
 			return fmt.Errorf("copying file %s: %w", to, err)
 		}
-		return m.own(ctx, f, to, mode)
+		return m.own(ctx, f, to, fmt.Sprintf("%x", sha256.Sum256([]byte(f.Data))), mode)
 	case f.IsURL():
 		to := downloaded(f)
 		if err := m.makeDir(ctx, f, to); err != nil {
 			return err
 		}
-		if err := m.Conn.Script(ctx, downloadCommand(download{url: f.Source}, to, octal(mode))); err != nil {
+		if err := m.Conn.Script(ctx, downloadFileCommand(f, to, mode)); err != nil {
 			return fmt.Errorf("downloading file %s: %w", withoutSecrets(f.Source), err)
 		}
-		return m.own(ctx, f, to, mode)
+		return nil
 	}
 	list, err := placements(f)
 	if err != nil {
@@ -132,7 +134,7 @@ func (m *Machine) putLocal(ctx context.Context, s *Settings, f *config.UploadFil
 	if _, err := s.Upload(ctx, m.Conn, m.Name(), local, p.to, modeOf(f, p.mode)); err != nil {
 		return fmt.Errorf("copying file %s: %w", p.to, err)
 	}
-	return m.own(ctx, f, p.to, p.mode)
+	return m.own(ctx, f, p.to, local.SHA256, p.mode)
 }
 
 // modeOf returns the mode for creating a file, so that other users can't read it before own has set its final mode. Special bits
@@ -147,30 +149,44 @@ func modeOf(f *config.UploadFile, otherwise fs.FileMode) fs.FileMode {
 
 func octal(mode fs.FileMode) string { return "0" + strconv.FormatUint(uint64(mode), 8) }
 
-// makeDir creates the file's directory. An existing directory keeps its mode.
+// makeDirCommand returns a command that creates the file's directory. An existing directory keeps its mode.
+func makeDirCommand(f *config.UploadFile, file string) shell.Command {
+	return shell.Script(shell.FileFunctions+`make_dir "$@"`, path.Dir(file), cmp.Or(f.DirPerm, "0755"))
+}
+
 func (m *Machine) makeDir(ctx context.Context, f *config.UploadFile, file string) error {
-	mode := f.DirPerm
-	if mode == "" {
-		mode = "0755"
-	}
-	command := shell.Format("[ -d %[1]s ] || mkdir -p -m %[2]s %[1]s", path.Dir(file), mode)
-	if _, err := m.Conn.Output(ctx, command, nil); err != nil {
+	if _, err := m.Conn.Output(ctx, makeDirCommand(f, file), nil); err != nil {
 		return fmt.Errorf("copying file %s: %w", file, err)
 	}
 	return nil
 }
 
-// own sets the file's mode and owner from the cluster file.
-func (m *Machine) own(ctx context.Context, f *config.UploadFile, to string, mode fs.FileMode) error {
-	perm := f.Perm
-	if perm == "" {
-		perm = octal(mode)
+// downloadFileCommand returns a command that downloads an entry's URL. The file appears with its final owner and mode.
+func downloadFileCommand(f *config.UploadFile, to string, mode fs.FileMode) shell.Command {
+	return downloadCommand(download{url: f.Source}, to, ownCommand(f, shell.Script(`"$part"`), mode))
+}
+
+// ownCommand returns a command that sets a file's owner and mode from the cluster file. The mode comes last, because
+// chown clears the setuid bit.
+func ownCommand(f *config.UploadFile, file shell.Command, mode fs.FileMode) shell.Command {
+	chmod := shell.Format("chmod %s %s", cmp.Or(f.Perm, octal(mode)), file)
+	if f.User == "" && f.Group == "" {
+		return chmod
 	}
-	command := shell.Exec("chmod", perm, to)
-	if f.User != "" || f.Group != "" {
-		command = shell.And(command, shell.Exec("chown", f.User+":"+f.Group, to))
-	}
-	if _, err := m.Conn.Output(ctx, command, nil); err != nil {
+	return shell.And(shell.Format("chown %s %s", f.User+":"+f.Group, file), chmod)
+}
+
+// openWrittenScript opens the file $1. If other users could have replaced it, its SHA-256 has to be $2.
+const openWrittenScript = shell.FileFunctions + `open_file "$1" && enter "${real%/*}" &&
+	{ private || [ "$(sha256sum <&3)" = "$2  -" ]; } || fail "another process has replaced $1: try again"`
+
+// ownWrittenCommand is like ownCommand, for a file that was just written and has this SHA-256.
+func ownWrittenCommand(f *config.UploadFile, to, sum string, mode fs.FileMode) shell.Command {
+	return shell.And(shell.Script(openWrittenScript, to, sum), ownCommand(f, shell.Script(`"$opened"`), mode))
+}
+
+func (m *Machine) own(ctx context.Context, f *config.UploadFile, to, sum string, mode fs.FileMode) error {
+	if _, err := m.Conn.Output(ctx, ownWrittenCommand(f, to, sum, mode), nil); err != nil {
 		return fmt.Errorf("copying file %s: %w", to, err)
 	}
 	return nil

@@ -308,7 +308,7 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 		r.caching.Unlock()
 	case originDownload:
 		line.Update("downloading k0s")
-		err = m.Conn.Script(ctx, downloadCommand(d, to, "0755"))
+		err = m.Conn.Script(ctx, downloadCommand(d, to, shell.Script(`chmod 0755 "$part"`)))
 	case originHost:
 	}
 	if err == nil && binary.Path != "" {

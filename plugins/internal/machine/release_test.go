@@ -14,6 +14,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestOriginOf(t *testing.T) {
@@ -221,7 +222,8 @@ func TestDownloadCommand(t *testing.T) {
 			t.Run(program+", "+title, func(t *testing.T) {
 				dir := t.TempDir()
 				to := filepath.Join(dir, "it's k0s")
-				command := exec.Command("/bin/sh", "-c", downloadCommand(c.download, to, "0755").String())
+				script := downloadCommand(c.download, to, shell.Script(`chmod 0755 "$part"`))
+				command := exec.Command("/bin/sh", "-c", script.String())
 				command.Env = []string{"PATH=" + path}
 				out, err := command.CombinedOutput()
 				if (err == nil) != c.ok || !strings.Contains(string(out), c.says) {
@@ -256,7 +258,7 @@ func TestDownloadCommand(t *testing.T) {
 func toolbox(t *testing.T, downloader string) string {
 	t.Helper()
 	dir := t.TempDir()
-	for _, program := range []string{downloader, "sha256sum", "awk", "cut", "chmod", "mv", "rm"} {
+	for _, program := range []string{downloader, "sha256sum", "awk", "cut", "chmod", "readlink", "stat", "sync", "mv", "rm"} {
 		path, err := exec.LookPath(program)
 		if err == nil {
 			err = os.Symlink(path, filepath.Join(dir, program))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -59,20 +60,26 @@ func TestPrepare(t *testing.T) {
 	if h.Modes["/etc/motd"] != 0o600 || h.Modes["/root/secret"] != 0o400 {
 		t.Errorf("secret files were created with the wrong mode: %v", h.Modes)
 	}
-	did := `run hostnamectl set-hostname 'CP-1' 2>/dev/null || { echo 'CP-1' >/etc/hostname && hostname 'CP-1'; }
-run [ -d /etc ] || mkdir -p -m 0755 /etc
+	did := `run hostnamectl set-hostname CP-1 2>/dev/null || { echo CP-1 >/etc/hostname && hostname CP-1; }
+run set -- /etc 0755
+make_dir "$@"
 write /etc/motd
-run chmod 0600 /etc/motd && chown root:adm /etc/motd
-run [ -d /var/lib/k0s/images ] || mkdir -p -m 0750 /var/lib/k0s/images
+run set -- /etc/motd OPEN && chown root:adm "$opened" && chmod 0600 "$opened"
+run set -- /var/lib/k0s/images 0750
+make_dir "$@"
 upload /var/lib/k0s/images/a.tar
-run chmod 0640 /var/lib/k0s/images/a.tar
-run [ -d /root ] || mkdir -p -m 0755 /root
+run set -- /var/lib/k0s/images/a.tar OPEN && chmod 0640 "$opened"
+run set -- /root 0755
+make_dir "$@"
 upload /root/secret
-run chmod 0400 /root/secret
-run [ -d /root ] || mkdir -p -m 0755 /root
-DOWNLOAD
-run chmod 0700 /root/x`
-	got := regexp.MustCompile(`(?s)run \{ umask 077.*?exit \$status`).ReplaceAllString(h.Did(), "DOWNLOAD")
+run set -- /root/secret OPEN && chmod 0400 "$opened"
+run set -- /root 0755
+make_dir "$@"
+run set -- /root/x
+DOWNLOAD && chmod 0700 "$part" && end_file`
+	got := strings.ReplaceAll(h.Did(), shell.FileFunctions, "")
+	got = regexp.MustCompile(`(?s)\w{64}\nopen_file.*?try again"`).ReplaceAllString(got, "OPEN")
+	got = regexp.MustCompile(`locate_name.*fi; \}`).ReplaceAllString(got, "DOWNLOAD")
 	if got != did {
 		t.Errorf("did:\n%s", got)
 	}
@@ -300,7 +307,7 @@ func TestInstallPath(t *testing.T) {
 				switch {
 				case strings.HasPrefix(command, "for file in "+k0s.DefaultBinary+" "):
 					return k0s.ReadOnlyBinary, nil
-				case command == "[ ! -x '"+file+"' ] || '"+file+"' version":
+				case command == "[ ! -x "+file+" ] || "+file+" version":
 					return c.there + "\n", nil
 				case strings.HasSuffix(command, " version"):
 					return "v1.36.3+k0s.2", nil
@@ -333,7 +340,7 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 	member.State.K0sPath, member.Files[there] = there, "the member's k0s"
 	status := member.Answer
 	member.Answer = func(command string) (string, error) {
-		if strings.HasPrefix(command, "wc -c <'"+there+"'") {
+		if strings.HasPrefix(command, "wc -c <"+there) {
 			return fmt.Sprintf("%d\n%x  -", len(member.Files[there]), sha256.Sum256([]byte(member.Files[there]))), nil
 		}
 		return status(command)

@@ -46,12 +46,13 @@ func all() []plugin {
 
 // newRecover returns `kubectl ha-recover`, which runs other commands.
 func newRecover(streams genericiooptions.IOStreams) *cobra.Command {
-	return harecover.New(streams, func(ctx context.Context, name string, args ...string) error {
+	run := func(ctx context.Context, name string, args ...string) error {
 		i := slices.IndexFunc(all(), func(p plugin) bool { return p.name == name })
 		command := all()[i].create(streams)
 		command.SetArgs(args)
 		return command.ExecuteContext(ctx)
-	})
+	}
+	return harecover.New(streams, harecover.Commands{Run: run, InitSteps: hainit.Steps})
 }
 
 // Main runs a command and returns the exit code. The program's name selects the command: kubectl-ha_join is

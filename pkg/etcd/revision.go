@@ -25,6 +25,9 @@ func AdvanceRevision(path string) error {
 	return nil
 }
 
+// Restored reports whether the member's data can come from a snapshot that AdvanceRevision has changed. A new cluster's can't.
+func (s Status) Restored() bool { return s.Revision >= revisionStep }
+
 func advanceRevision(path string) error {
 	info, err := os.Stat(path)
 	if err != nil {

@@ -11,19 +11,20 @@ import (
 
 // Status is what a member reports about itself.
 type Status struct {
-	ID      uint64 // member ID
-	Cluster uint64 // cluster ID
-	Leader  uint64 // member ID of the leader, or 0 if the member has none
-	Learner bool
-	Version string
-	DBSize  int64 // size of the database file in bytes
-	DBInUse int64 // used part of DBSize; defragmenting frees the rest
-	DBQuota int64 // size in bytes at which etcd raises NOSPACE, or 0 if the member doesn't report it (before v3.6)
-	Term    uint64
-	Index   uint64 // last log entry that's committed, as far as the member knows
-	Applied uint64 // last log entry that the member has applied
-	Alarms  []Alarm
-	Errors  []string // errors other than alarms
+	ID       uint64 // member ID
+	Cluster  uint64 // cluster ID
+	Leader   uint64 // member ID of the leader, or 0 if the member has none
+	Learner  bool
+	Version  string
+	DBSize   int64 // size of the database file in bytes
+	DBInUse  int64 // used part of DBSize; defragmenting frees the rest
+	DBQuota  int64 // size in bytes at which etcd raises NOSPACE, or 0 if the member doesn't report it (before v3.6)
+	Term     uint64
+	Index    uint64 // last log entry that's committed, as far as the member knows
+	Applied  uint64 // last log entry that the member has applied
+	Revision int64  // of the key-value store
+	Alarms   []Alarm
+	Errors   []string // errors other than alarms
 }
 
 // Alarm is an alarm about one member. All members know it.
@@ -48,17 +49,18 @@ func (c *Client) Status(ctx context.Context) (Status, error) {
 		return Status{}, fmt.Errorf("getting etcd's status: %w", c.cause(err))
 	}
 	status := Status{
-		ID:      response.Header.GetMemberId(),
-		Cluster: response.Header.GetClusterId(),
-		Leader:  response.Leader,
-		Learner: response.IsLearner,
-		Version: response.Version,
-		DBSize:  response.DbSize,
-		DBInUse: response.DbSizeInUse,
-		DBQuota: response.DbSizeQuota,
-		Term:    response.RaftTerm,
-		Index:   response.RaftIndex,
-		Applied: response.RaftAppliedIndex,
+		ID:       response.Header.GetMemberId(),
+		Cluster:  response.Header.GetClusterId(),
+		Leader:   response.Leader,
+		Learner:  response.IsLearner,
+		Version:  response.Version,
+		DBSize:   response.DbSize,
+		DBInUse:  response.DbSizeInUse,
+		DBQuota:  response.DbSizeQuota,
+		Term:     response.RaftTerm,
+		Index:    response.RaftIndex,
+		Applied:  response.RaftAppliedIndex,
+		Revision: response.Header.GetRevision(),
 	}
 	status.Alarms, status.Errors = splitAlarms(response.Errors)
 	return status, nil

@@ -24,7 +24,7 @@ type shellMachine struct {
 func newShellMachine(t *testing.T, folders ...string) *shellMachine {
 	t.Helper()
 	m := &shellMachine{t: t, root: t.TempDir()}
-	for _, folder := range append(folders, "/etc/conf.d", "/usr/local/bin") {
+	for _, folder := range append(folders, "/etc/conf.d", "/usr/local/bin", DefaultDataDir+"/bin") {
 		if err := os.MkdirAll(m.root+folder, 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -41,15 +41,15 @@ func (m *shellMachine) Output(ctx context.Context, command shell.Command, stdin 
 	return out.String(), err
 }
 
-func (m *shellMachine) Stream(ctx context.Context, script shell.Command, _ io.Reader, stdout io.Writer) error {
+func (m *shellMachine) Stream(ctx context.Context, script shell.Command, stdin io.Reader, stdout io.Writer) error {
 	command := script.String()
 	m.commands = append(m.commands, command)
-	for _, folder := range []string{"/etc/", "/run/", "/usr/local/"} {
+	for _, folder := range []string{"/etc/", "/run/", "/usr/local/", "/var/lib/"} {
 		command = strings.ReplaceAll(command, folder, m.root+folder)
 	}
 	sh := exec.CommandContext(ctx, "sh", "-c", command)
 	sh.Env = append(os.Environ(), "PATH="+m.root+"/usr/local/bin:"+os.Getenv("PATH"), "TMPDIR="+m.root)
-	sh.Stdout = stdout
+	sh.Stdin, sh.Stdout = stdin, stdout
 	return sh.Run()
 }
 

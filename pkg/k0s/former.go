@@ -5,13 +5,31 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// formerDir contains copies of the files that an update replaces. It exists while an update is in progress, so it also shows that one was
-// interrupted.
+// formerDir contains copies of the files that an update replaces, while that update is in progress.
 const formerDir = "/etc/k0s/kubectl-ha.former"
+
+// formerChecks defines functions that compare the saved settings with the host. They need $binary and $data.
+//
+// The marker lists the version of etcd before the update, and the binaries that the update knows. If `k0s reset` has
+// deleted it, or if someone has installed another binary, the saved settings are void.
+//
+// Once all members run a newer minor version of etcd, they store that as the cluster's version, and the older etcd refuses
+// their data. This searches the database for it, because etcd may not be running.
+const formerChecks = `dir=` + formerDir + ` marker=$data/kubectl-ha.update
+identify() { stat -L -c 'binary %s %Y' "$@"; }
+etcd_version() { "$data/bin/etcd" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\).*/\1/p'; }
+interrupted() { [ -d "$dir" ] && grep -qsxF "$(identify "$binary")" "$marker"; }
+etcd_upgraded() {
+	version=$(etcd_version)
+	[ -n "$version" ] && ! grep -qxF -e "etcd $version" -e 'etcd ' "$marker" &&
+		grep -qsF "clusterVersion$version." "$data/etcd/member/snap/db"
+}
+`
 
 //go:embed former.sh
 var formerScript string
@@ -20,36 +38,37 @@ var formerScript string
 // has already saved them, it keeps those, because they're the last ones that worked. It returns an error if the disk is too full to
 // restart k0s.
 func (n *Instance) KeepFormer(ctx context.Context, service string, files ...string) error {
-	if err := n.former(ctx, "keep", service, files); err != nil {
+	if _, err := n.former(ctx, "keep", service, files); err != nil {
 		return fmt.Errorf("saving k0s's current settings: %w", err)
 	}
 	return nil
 }
 
-// RestoreFormer restores the settings that KeepFormer saved. It doesn't restart k0s.
-func (n *Instance) RestoreFormer(ctx context.Context, service string) error {
-	if err := n.former(ctx, "restore", service, nil); err != nil {
-		return fmt.Errorf("restoring k0s's former settings from %s: %w", formerDir, err)
+// RestoreFormer restores the settings that KeepFormer saved. It doesn't restart k0s. If the former binary can no longer
+// read etcd's data, the new one stays, and upgraded is true.
+func (n *Instance) RestoreFormer(ctx context.Context, service string) (upgraded bool, err error) {
+	out, err := n.former(ctx, "restore", service, nil)
+	if err != nil {
+		return false, fmt.Errorf("restoring k0s's former settings from %s: %w", formerDir, err)
 	}
-	return nil
+	return strings.TrimSpace(out) == "upgraded", nil
 }
 
 // DropFormer deletes the saved settings after an update.
 func (n *Instance) DropFormer(ctx context.Context) error {
-	if err := n.former(ctx, "drop", "", nil); err != nil {
+	if _, err := n.former(ctx, "drop", "", nil); err != nil {
 		return fmt.Errorf("deleting k0s's former settings: %w", err)
 	}
 	return nil
 }
 
-func (n *Instance) former(ctx context.Context, action, service string, files []string) error {
+func (n *Instance) former(ctx context.Context, action, service string, files []string) (string, error) {
 	saved := slices.Concat([]string{
 		ConfigPath, EnvironmentPath,
 		units + service + ".service", units + service + dropIn, units + service + k0sctlDropIn, // systemd
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
-	arguments := append([]string{action, formerDir, n.binary(), service, n.dataDir()}, saved...)
-	script := shell.Trusted(shell.FileFunctions+formerScript, arguments...) //nolint:forbidigo // an embedded script
-	_, err := n.Conn.Output(ctx, script, nil)
-	return err
+	text := shell.FileFunctions + formerChecks + formerScript
+	script := shell.Trusted(text, append([]string{action, service}, saved...)...) //nolint:forbidigo // an embedded script
+	return n.Conn.Output(ctx, script.With("binary", n.binary()).With("data", n.dataDir()), nil)
 }

@@ -1,8 +1,8 @@
-# Arguments: keep|restore|drop DIRECTORY BINARY SERVICE DATA_DIRECTORY FILE...
-# It needs shell.FileFunctions.
+# Arguments: keep|restore|drop SERVICE FILE...
+# It needs shell.FileFunctions and formerChecks.
 set -e
-action=$1 dir=$2 binary=$3 service=$4 data=$5
-shift 5
+action=$1 service=$2
+shift 2
 # save DIRECTORY FILE... adds files that the directory doesn't list yet. The copies have to survive a power loss.
 save() {
 	to=$1
@@ -28,11 +28,19 @@ keep)
 		echo "only $free MB are free in $data, but k0s needs $needed MB to restart: delete files that you don't need" >&2
 		exit 1
 	fi
-	if [ -d "$dir" ]; then
+	if interrupted; then
+		[ ! -e "$binary.new" ] || identify "$binary.new" >>"$marker"
+		sync "$marker"
 		save "$dir" "$@"
 		exit
 	fi
-	rm -rf "$dir.part"
+	rm -rf "$dir" "$dir.part"
+	{
+		echo "etcd $(etcd_version)"
+		identify "$binary"
+		[ ! -e "$binary.new" ] || identify "$binary.new"
+	} >"$marker"
+	sync "$marker"
 	mkdir -p -m 0700 "$dir.part"
 	save "$dir.part" "$@"
 	# The binary is replaced by a rename, so that a link is enough.
@@ -55,7 +63,11 @@ restore)
 			)
 		fi
 	done <"$dir/list"
-	if [ ! "$binary" -ef "$binary.former" ]; then
+	if [ "$binary" -ef "$binary.former" ]; then
+		:
+	elif etcd_upgraded; then
+		echo upgraded
+	else
 		ln -f "$binary.former" "$binary.part" 2>/dev/null || cp -p "$binary.former" "$binary.part"
 		mv -f "$binary.part" "$binary"
 	fi
@@ -65,6 +77,6 @@ restore)
 drop)
 	rm -rf "$dir.part"
 	[ ! -d "$dir" ] || mv "$dir" "$dir.part"
-	rm -rf "$dir.part" "$binary.former"
+	rm -rf "$dir.part" "$binary.former" "$marker"
 	;;
 esac

@@ -17,10 +17,8 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	n := &Instance{Conn: m}
 	change := func() {
 		t.Helper()
-		if err := n.KeepFormer(t.Context(), ControllerService, certificate); err != nil {
-			t.Fatal(err)
-		}
-		for _, path := range []string{binary, ConfigPath, unit, EnvironmentPath, certificate} {
+		m.upgrade(n, certificate)
+		for _, path := range []string{ConfigPath, unit, EnvironmentPath, certificate} {
 			m.replace(path, "new")
 		}
 	}
@@ -30,7 +28,7 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 		t.Errorf("got %+v, %v", s, err)
 	}
 	for range 2 { // it can be interrupted, too
-		if err := n.RestoreFormer(t.Context(), ControllerService); err != nil {
+		if _, err := n.RestoreFormer(t.Context(), ControllerService); err != nil {
 			t.Fatal(err)
 		}
 		if got := m.contents(binary, ConfigPath, unit, EnvironmentPath, certificate); !maps.Equal(got, before) {
@@ -45,6 +43,51 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	}
 	if got := m.contents(binary + ".former"); len(got) > 0 {
 		t.Error("DropFormer left the former binary")
+	}
+}
+
+// upgrade saves the settings, and replaces the binary like an update does.
+func (m *shellMachine) upgrade(n *Instance, files ...string) {
+	m.t.Helper()
+	m.write(DefaultBinary+".new", "#!/bin/sh\necho v1.37.10+k0s.0\n", 0o755)
+	err := n.KeepFormer(m.t.Context(), ControllerService, files...)
+	if err = errors.Join(err, os.Rename(m.root+DefaultBinary+".new", m.root+DefaultBinary)); err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+func TestGoingBack(t *testing.T) {
+	const old = "#!/bin/sh\necho v1.36.3+k0s.0\n"
+	runEtcd := func(m *shellMachine, version, cluster string) {
+		m.write(DefaultDataDir+"/bin/etcd", "#!/bin/sh\necho etcd Version: "+version+"\n", 0o755)
+		m.write(database, "\x00clusterVersion"+cluster+"\x00", 0o600)
+	}
+	for name, c := range map[string]struct {
+		since       func(*shellMachine)
+		interrupted bool
+		former      string
+	}{
+		"same etcd":                       {func(m *shellMachine) { runEtcd(m, "3.6.15", "3.6.0") }, true, "v1.36.3+k0s.0"},
+		"other members have the old etcd": {func(m *shellMachine) { runEtcd(m, "3.7.1", "3.6.0") }, true, "v1.36.3+k0s.0"},
+		"all have the new etcd":           {func(m *shellMachine) { runEtcd(m, "3.7.1", "3.7.0") }, true, ""},
+		"reset by hand":                   {func(m *shellMachine) { _ = os.RemoveAll(m.root + DefaultDataDir) }, false, ""},
+		"upgraded by hand":                {func(m *shellMachine) { m.replace(DefaultBinary, "another") }, false, ""},
+	} {
+		m, n := newMember(t, "/etc/k0s")
+		m.write(DefaultBinary, old, 0o755)
+		runEtcd(m, "3.6.14", "3.6.0")
+		m.upgrade(n)
+		c.since(m)
+		if s, err := n.Service(t.Context(), ControllerService); err != nil || s.Interrupted != c.interrupted || s.FormerVersion != c.former {
+			t.Errorf("%s: got %+v, %v", name, s, err)
+		}
+		if !c.interrupted {
+			continue
+		}
+		upgraded, err := n.RestoreFormer(t.Context(), ControllerService)
+		if err != nil || upgraded != (c.former == "") || upgraded == (m.read(DefaultBinary) == old) {
+			t.Errorf("%s: upgraded is %v, %v", name, upgraded, err)
+		}
 	}
 }
 

@@ -82,19 +82,3 @@ func TestStart(t *testing.T) {
 		}
 	})
 }
-
-func TestReset(t *testing.T) {
-	for want, node := range map[string]*Instance{
-		"mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset": {},
-		"mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /opt/k0s reset --kubelet-root-dir /data/kubelet --data-dir /data/k0s": {
-			Binary: "/opt/k0s", DataDir: "/data/k0s", KubeletRootDir: "/data/kubelet",
-		},
-	} {
-		m := newMachine(t, map[string]answer{want: {}})
-		node.Conn = m
-		if err := node.Reset(t.Context()); err != nil {
-			t.Error(err)
-		}
-		m.expect(want)
-	}
-}

@@ -2,46 +2,44 @@ package k0s
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
+	"io"
 	"path"
-	"strings"
+	"regexp"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// RecoveryPath is a file on hosts that take part in an unfinished recovery of the control plane. It says which role the host has, so that the
-// next run can continue.
-const RecoveryPath = "/etc/k0s/kubectl-ha.recovery"
+// keptDir has the etcd data that recoveries have kept. `k0s reset` leaves it alone, and only root can enter it.
+const keptDir = "/var/lib/kubectl-ha"
 
-// RecoveryRole returns the role from MarkRecovery, or "" if the host has none.
-func (n *Instance) RecoveryRole(ctx context.Context) (string, error) {
-	role, err := n.Conn.ReadFile(ctx, RecoveryPath)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	return strings.TrimSpace(string(role)), err
+// KeptDataPath returns the folder for the etcd data that a recovery keeps at this time.
+func KeptDataPath(at time.Time) string {
+	return keptDir + "/etcd-" + at.UTC().Format("20060102T150405Z")
 }
 
-// MarkRecovery stores the host's role. An empty one removes the file.
-func (n *Instance) MarkRecovery(ctx context.Context, role string) error {
-	if role == "" {
-		_, err := n.Conn.Output(ctx, shell.Script("rm -f "+RecoveryPath), nil)
-		return err
+var keptDataPattern = regexp.MustCompile(`(?m)^` + keptDir + `/etcd-\d{8}T\d{6}Z$`)
+
+// KeptData lists the folders with etcd data that recoveries have kept, the oldest first.
+func (n *Instance) KeptData(ctx context.Context) ([]string, error) {
+	out, err := n.Conn.Output(ctx, shell.Script(`ls -d `+keptDir+`/etcd-* 2>/dev/null || :`), nil)
+	if err != nil {
+		return nil, fmt.Errorf("listing the copies of etcd's data: %w", err)
 	}
-	if _, err := n.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(RecoveryPath)), nil); err != nil {
-		return err
-	}
-	return n.Conn.WriteFile(ctx, RecoveryPath, []byte(role+"\n"), 0o644)
+	return keptDataPattern.FindAllString(out, -1), nil
 }
+
+// measureCopy prints the size of the data in $1, and the free space for its copy.
+const measureCopy = `du -skL "$1" | cut -f1
+to=` + keptDir + `
+[ -d "$to" ] || to=${to%/*}
+df -Pk "$to" | awk 'NR == 2 { print $4 }'`
 
 // CheckCopy returns an error if the disk has no space for a copy of etcd's data.
 func (n *Instance) CheckCopy(ctx context.Context) error {
-	data := path.Join(n.dataDir(), "etcd")
 	var needed, free int64 // in kilobytes
-	command := shell.Format("du -sk %[1]s | cut -f1; df -Pk %[1]s | awk 'NR == 2 { print $4 }'", data)
-	out, err := n.Conn.Output(ctx, command, nil)
+	out, err := n.Conn.Output(ctx, shell.Script(measureCopy, n.memberDir()), nil)
 	if err == nil {
 		_, err = fmt.Sscan(out, &needed, &free)
 	}
@@ -50,62 +48,92 @@ func (n *Instance) CheckCopy(ctx context.Context) error {
 	}
 	const reserve = 100 << 10
 	if free < needed+reserve {
-		return fmt.Errorf("a copy of %s needs %d MB, but only %d MB are free: delete files that you don't need", path.Join(n.dataDir(), "etcd"),
-			(needed+reserve)>>10, free>>10)
+		return fmt.Errorf("a copy of etcd's data needs %d MB in %s, but only %d MB are free: delete files that you don't need",
+			(needed+reserve)>>10, keptDir, free>>10)
 	}
 	return nil
 }
 
-// CopyEtcdData copies etcd's data to another directory on the same disk, unless the copy already exists. etcd must be stopped.
+// keep defines a function that copies the data to the folder $1, with $2 as another flag for cp. The folder only appears
+// once it's complete. It contains the targets of links, because a link would be no copy.
+const keep = `keep() {
+	mkdir -p -m 0700 "${1%/*}" && rm -rf "${1%/*}"/etcd-*.part && mkdir -m 0700 "$1.part" &&
+		cp -RLp $2 "$member" "$1.part/member" && rm -f "$1.part/member/` + noteName + `" &&
+		find "$1.part" -exec sync {} + && mv -T "$1.part" "$1" && sync "${1%/*}"
+}
+`
+
+// CopyEtcdData copies etcd's data to a folder from KeptDataPath, unless that folder exists. etcd must be stopped.
 func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
-	command := shell.Format("[ -e %[1]s ] || { rm -rf %[2]s && cp -a %[3]s %[2]s && sync && mv %[2]s %[1]s; }",
-		to, to+".part", path.Join(n.dataDir(), "etcd"))
-	_, err := n.Conn.Output(ctx, command, nil)
-	if err != nil {
-		return fmt.Errorf("copying etcd's data: %w", err)
+	if _, err := n.withData(ctx, shell.Script(keep+`[ -e "$1" ] || keep "$1"`, to), nil); err != nil {
+		return fmt.Errorf("copying etcd's data to %s: %w", to, err)
 	}
 	return nil
 }
 
-// IsolateEtcd returns a command that runs the host's etcd without the other members, until its standard input is closed. etcd then has only
-// this member. Unlike k0s, it doesn't accept connections from other hosts.
-func (n *Instance) IsolateEtcd(name string) shell.Command {
-	pki := func(file string) string { return n.PKI("etcd", file) }
-	const clients = "https://127.0.0.1:2379"
-	words := []string{
-		path.Join(n.dataDir(), "bin", "etcd"), "--force-new-cluster", "--name", name, "--data-dir", path.Join(n.dataDir(), "etcd"),
-		"--listen-client-urls", clients, "--advertise-client-urls", clients, "--listen-peer-urls", "http://127.0.0.1:2380",
-		"--client-cert-auth", "--trusted-ca-file", pki("ca.crt"), "--cert-file", pki("server.crt"), "--key-file", pki("server.key"),
-		"--quota-backend-bytes", "-1", "--log-level", "error",
+// moveData uses hard links if it can, which need no space. It deletes the database first, because k0s takes any data with
+// a database for complete.
+const moveData = keep + `[ -e "$member/snap/db" ] || exit 0
+{ keep "$1" -l 2>/dev/null || keep "$1"; } && rm -f "$member/snap/db" && rm -rf "$member"`
+
+// MoveEtcdData moves etcd's data to a new folder from KeptDataPath, if the host has any. etcd must be stopped.
+func (n *Instance) MoveEtcdData(ctx context.Context, to string) error {
+	if _, err := n.withData(ctx, shell.Script(moveData, to), nil); err != nil {
+		return fmt.Errorf("moving etcd's data to %s: %w", to, err)
 	}
-	return shell.Format(`%s </dev/null &
+	return nil
+}
+
+// isolate runs etcd until standard input is closed. The files that it creates get the owner of the others: k0s doesn't
+// correct that behind a link.
+const isolate = `"$@" </dev/null 9>&- &
 pid=$!
 exec 3<&0 # a background command would otherwise read from /dev/null
-{ cat <&3 >/dev/null; kill $pid; } >/dev/null 2>&1 &
+{ cat <&3; kill $pid; } >/dev/null 2>&1 9>&- &
 wait $pid
-code=$?
-[ $code -eq 143 ] || exit $code`, words)
+code=$? pid=
+chown -hR "$(stat -c %u:%g "$member/snap")" "$member/"
+[ $code -eq 143 ] || exit $code`
+
+// IsolateEtcd runs the host's etcd without the other members, until the reader ends. etcd then has only this member. It
+// only listens on the loopback interface, and both of its ports need a client certificate. The note stays with the data.
+func (n *Instance) IsolateEtcd(ctx context.Context, name string, note Note, until io.Reader) error {
+	pki := func(file string) string { return n.PKI("etcd", file) }
+	const clients = "https://127.0.0.1:2379"
+	script := shell.Script(isolate,
+		path.Join(n.dataDir(), "bin", "etcd"), "--force-new-cluster", "--name="+name, "--data-dir", path.Dir(n.memberDir()),
+		"--listen-client-urls", clients, "--advertise-client-urls", clients, "--client-cert-auth",
+		"--trusted-ca-file", pki("ca.crt"), "--cert-file", pki("server.crt"), "--key-file", pki("server.key"),
+		"--listen-peer-urls", "https://127.0.0.1:2380", "--peer-client-cert-auth",
+		"--peer-trusted-ca-file", pki("ca.crt"), "--peer-cert-file", pki("peer.crt"), "--peer-key-file", pki("peer.key"),
+		"--quota-backend-bytes", "-1", "--log-level", "error")
+	if err := n.withNote(ctx, note, script, until); err != nil {
+		return fmt.Errorf("running etcd without the other members: %w", err)
+	}
+	return nil
 }
 
-// halt stops the controller's service. While etcd has no quorum, `k0s stop` would wait half a minute for the API server, which waits for etcd.
-// So this kills both until the service has stopped.
+// halt stops the controller's service. While etcd has no quorum, `k0s stop` would wait half a minute for the API server,
+// which waits for etcd. So this kills both until the service has stopped.
 const halt = `if [ -d /run/systemd/system ]; then
-	systemctl stop ` + ControllerService + ` &
+	systemctl stop ` + ControllerService + ` 9>&- &
 else
-	rc-service ` + ControllerService + ` stop &
+	rc-service ` + ControllerService + ` stop 9>&- &
 fi
 stopping=$!
 while kill -0 $stopping 2>/dev/null; do
 	for name in kube-apiserver etcd; do
-		pid=$(cat /run/k0s/$name.pid 2>/dev/null) && [ "$(cat "/proc/$pid/comm" 2>/dev/null)" = $name ] && kill -KILL "$pid"
+		process=$(cat /run/k0s/$name.pid 2>/dev/null) && [ "$(cat "/proc/$process/comm" 2>/dev/null)" = $name ] &&
+			kill -KILL "$process" 2>/dev/null
 	done
 	sleep 0.2 2>/dev/null || sleep 1
 done
 wait $stopping`
 
-// Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after a power failure.
-func (n *Instance) Halt(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, shell.Script(halt), nil); err != nil {
+// Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after a
+// power failure. The note stays with the data.
+func (n *Instance) Halt(ctx context.Context, note Note) error {
+	if err := n.withNote(ctx, note, shell.Script(halt), nil); err != nil {
 		return fmt.Errorf("stopping k0s: %w", err)
 	}
 	return nil

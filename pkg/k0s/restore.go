@@ -16,17 +16,43 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Restore restores a backup on this host, and writes its k0s.yaml. The k0s.yaml in the backup is replaced by config, because k0s gives the
-// restored etcd member the peer address from there. etcd's revision advances, so that clients of the lost control plane read everything again.
-// If the host still has etcd data, for example from an interrupted call, it's deleted.
-func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte) error {
+// unpackBackup restores the backup in a folder of its own, because k0s can't if the folder etcd is a mount point.
+const unpackBackup = `[ ! -e "$member/snap/db" ] || { echo 'the host has etcd data' >&2; exit 1; }
+staged=$data/kubectl-ha.restore
+trap 'rm -rf "$staged" "$member.part"' EXIT
+trap 'exit 1' HUP INT TERM PIPE
+mkdir -p -m 0755 "$data" "${config%/*}" && umask 077 && rm -rf "$staged" "$member.part" &&
+	"$k0s" restore - --config-out "$config" --data-dir "$staged" 9>&- || exit 1
+`
+
+// placeBackup moves the restored files to their places. The database comes last, so that a host with a database has
+// everything. echo fails if the connection is lost: then the next run may already have seen the host without data.
+const placeBackup = `mkdir -p "${member%/*}" && mv "$staged/etcd/member" "$member.part" && rm -rf "$staged/etcd" "$member" &&
+	cp -a "$staged"/* "$data" && find "$data/pki" "$member.part" -exec sync {} + &&
+	echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
+
+// Restore restores a backup on a host without etcd data, and writes its k0s.yaml. The note stays with the data.
+//
+// The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from there.
+// etcd's revision advances, so that clients of the lost control plane read everything again.
+func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte, note Note) error {
 	changed, changing := io.Pipe()
 	defer changed.Close()
 	go func() { changing.CloseWithError(prepareRestore(backup, changing, config)) }()
-	command := shell.Format("umask 077; mkdir -p %s && rm -rf %s && %s", path.Dir(ConfigPath),
-		path.Join(n.dataDir(), "etcd"), n.inDataDir([]string{n.binary(), "restore", "-", "--config-out", ConfigPath}))
-	if _, err := n.Conn.Output(ctx, command, changed); err != nil {
+	script := shell.Format("%s(member=$staged/etcd/member\n%s) || exit 1\n%s",
+		shell.Script(unpackBackup), note.script(), shell.Script(placeBackup))
+	script = script.With("k0s", n.binary()).With("data", n.dataDir()).With("config", ConfigPath)
+	if _, err := n.withData(ctx, script, changed); err != nil {
 		return fmt.Errorf("restoring the backup: %w", err)
+	}
+	return nil
+}
+
+// OwnEtcdData gives restored data to the user etcd, which Install creates. k0s doesn't do that behind a link.
+func (n *Instance) OwnEtcdData(ctx context.Context) error {
+	const script = `! id etcd >/dev/null 2>&1 || chown -hR etcd "$1"`
+	if _, err := n.Conn.Output(ctx, shell.Script(script, n.memberDir()), nil); err != nil {
+		return fmt.Errorf("changing the owner of etcd's data: %w", err)
 	}
 	return nil
 }

@@ -16,11 +16,13 @@ type Service struct {
 	Version     string   // of the running k0s if its binary was replaced since it started; otherwise empty
 	Environment map[string]string
 	Interrupted bool // an update has started, but not finished
+	// FormerVersion is the version from before that update. It's empty if the host can't go back to it.
+	FormerVersion string
 }
 
-// serviceScript prints one line each for Interrupted, Version and Args, and then the environment variables. `k0s status` takes up to a second,
+// serviceScript prints one line each for the interrupted update, Version and Args, and then the environment variables. `k0s status` takes up to a second,
 // and fails while k0s starts.
-const serviceScript = `if [ -d ` + formerDir + ` ]; then echo yes; else echo no; fi
+const serviceScript = formerChecks + `if interrupted; then echo "yes $(etcd_upgraded || "$binary.former" version 2>/dev/null | head -n 1)"; else echo no; fi
 if [ -d /run/systemd/system ]; then pid=$(systemctl show -p MainPID "$service"); else pid=$(pgrep -of "^$binary ${service#k0s}"); fi
 pid=${pid#MainPID=}
 process=/proc/${pid:-0}
@@ -36,7 +38,7 @@ echo end`
 
 // Service returns how the service with this name runs.
 func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
-	out, err := n.Conn.Output(ctx, shell.Script(serviceScript).With("service", name).With("binary", n.binary()), nil)
+	out, err := n.Conn.Output(ctx, shell.Script(serviceScript).With("service", name).With("binary", n.binary()).With("data", n.dataDir()), nil)
 	lines := strings.SplitN(out, "\n", 4)
 	if err == nil && len(lines) < 4 {
 		err = io.ErrUnexpectedEOF
@@ -47,8 +49,12 @@ func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
 	inUnits, inFile, _ := strings.Cut(lines[3], "---\n")
 	variables := parseUnitEnvironment(inUnits)
 	maps.Copy(variables, parseEnvironment(inFile))
+	former, interrupted := strings.CutPrefix(lines[0], "yes ")
+	if !interrupted {
+		former = ""
+	}
 	return Service{
-		Interrupted: lines[0] == "yes", Version: lines[1], Environment: variables,
+		Interrupted: interrupted, FormerVersion: former, Version: lines[1], Environment: variables,
 		Args: strings.FieldsFunc(lines[2], func(r rune) bool { return r == 0 }),
 	}, nil
 }

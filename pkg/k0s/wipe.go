@@ -16,9 +16,9 @@ const cniDirs = "/etc/cni /opt/cni"
 func CNIDirs() []string { return strings.Fields(cniDirs) }
 
 // leftovers lists the files that `k0s reset` leaves behind. In /etc/k0s, users can have files of their own. So the list only has
-// k0s.yaml, join tokens (also k0sctl's), the service's environment variables, RecoveryPath, the copies of an interrupted update,
+// k0s.yaml, join tokens (also k0sctl's), the service's environment variables, the copies of an interrupted update,
 // and k0s's own containerd.toml.
-const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` + RecoveryPath + ` ` +
+const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` +
 	units + ControllerService + dropIn + ` ` + units + WorkerService + dropIn + ` ` + formerDir + ` /etc/k0s/k0stoken ` +
 	ConfigPath + `.part-* ` + TokenPath + `.part-* ` + EnvironmentPath + `.part-*; do
 	[ ! -e "$f" ] || echo "$f"

@@ -96,3 +96,12 @@ func deleteError(kind, name string, err error) error {
 	}
 	return nil
 }
+
+// DeleteSyncer deletes the syncer's SSH key and its Deployment.
+func (c *Cluster) DeleteSyncer(ctx context.Context, secret string) error {
+	options := metav1.DeleteOptions{}
+	if err := deleteError("Secret", secret, c.Client.CoreV1().Secrets(SyncerNamespace).Delete(ctx, secret, options)); err != nil {
+		return err
+	}
+	return deleteError("Deployment", SyncerName, c.Client.AppsV1().Deployments(SyncerNamespace).Delete(ctx, SyncerName, options))
+}

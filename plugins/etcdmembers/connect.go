@@ -61,6 +61,10 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(prefetching))
 		conn.cp.EtcdTimeout = o.Timeout
 		conn.cp.Connect(ctx)
+		if err := conn.cp.CheckCluster(); err != nil {
+			conn.close()
+			return nil, err
+		}
 		return conn, nil
 	}
 }

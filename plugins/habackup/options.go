@@ -12,6 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -62,6 +63,9 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
+	if err := cli.Preflight(op.ControlPlane.CheckHosts(o.Ignored)); err != nil {
+		return err
+	}
 	return o.save(ctx, op, path)
 }
 

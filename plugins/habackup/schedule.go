@@ -98,7 +98,7 @@ func (o *scheduleOptions) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Preflight(ctx, checkControllers(op)); err != nil {
+	if err := op.Preflight(ctx, append(op.ControlPlane.CheckHosts(o.Ignored), checkControllers(op)...)); err != nil {
 		return err
 	}
 	existing, err := op.ControlPlane.BackupSchedule(ctx)

@@ -40,7 +40,7 @@ func (o *unscheduleOptions) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Preflight(ctx, op.Problems()); err != nil {
+	if err := op.Preflight(ctx, append(op.Problems(), op.ControlPlane.CheckHosts(o.Ignored)...)); err != nil {
 		return err
 	}
 	steps := []step.Step{controlplane.UnscheduleBackups("Remove the backup timer", op.ControlPlane)}

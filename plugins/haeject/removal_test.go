@@ -627,7 +627,6 @@ func TestCheckHost(t *testing.T) {
 		want    []string
 	}{
 		"no problem":                    {removalOptions{}, func(*world) {}, nil},
-		"different cluster":             {removalOptions{}, func(w *world) { w.Hosts["10.10.2.2"].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA }, []string{"belongs to a different cluster"}},
 		"different data directory":      {removalOptions{}, func(w *world) { w.File.Cluster.Hosts[2].DataDir = "/home" }, []string{"change dataDir to /var/lib/k0s"}},
 		"worker":                        {removalOptions{}, func(w *world) { w.Hosts["10.10.2.2"].State.Services["k0sworker"] = "active" }, []string{"runs k0s as a worker"}},
 		"no k0s binary":                 {removalOptions{}, func(w *world) { w.Hosts["10.10.2.2"].State.K0sPath = "" }, []string{"no k0s executable"}},
@@ -642,6 +641,14 @@ func TestCheckHost(t *testing.T) {
 			machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op), c.want...)
 		})
 	}
+}
+
+// The host needn't be in the cluster file, so the check of all controllers may not have seen it.
+func TestHostOfAnotherClusterIsNotReset(t *testing.T) {
+	w := newWorld(t, func(*world) {})
+	l := w.find(removalOptions{Name: "cp3"})
+	l.host.CA = "another"
+	machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op), "belongs to a different cluster")
 }
 
 // Without a cluster file, the data directory comes from k0s's service.

@@ -101,7 +101,7 @@ func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Re
 		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n", l.Snapshot)
 	}
 	if !l.gone() {
-		l.printLeftovers(out, l.hosts())
+		l.printLeftovers(out, l.entry, l.hosts())
 	}
 	fmt.Fprintf(out, "To check the remaining members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
@@ -140,12 +140,12 @@ func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*mach
 }
 
 // printLeftovers says how to clean a host that wasn't reset.
-func (l removalOptions) printLeftovers(out io.Writer, hosts []*machine.Machine) {
+func (l removalOptions) printLeftovers(out io.Writer, entry *config.HostEntry, hosts []*machine.Machine) {
 	switch {
 	case len(hosts) == 0:
-		fmt.Fprintf(out, "Its host is unreachable. If it comes back, run this on it: %s\n", machine.CleanCommand)
+		fmt.Fprintf(out, "Its host is unreachable. If it comes back, run this on it: %s\n", machine.CleanCommand(entry))
 	case l.KeepData:
 		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, run this on it: %s\n",
-			hosts[0].Conn.Name(), machine.CleanCommand)
+			hosts[0].Conn.Name(), machine.CleanCommand(hosts[0].Entry))
 	}
 }

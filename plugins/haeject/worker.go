@@ -52,7 +52,7 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 	}
 	return op.Run(ctx, workerSteps(op, w), confirm, func(out io.Writer, result step.Result) {
 		fmt.Fprintf(out, "%s.\nRemoved %s.\n", result, w.name())
-		w.printLeftovers(out, w.hosts())
+		w.printLeftovers(out, w.entry, w.hosts())
 	})
 }
 

@@ -72,8 +72,18 @@ func (o *Options) Run(ctx context.Context) error {
 		return confirmRestart(ctx, op.ControlPlane, confirmer)
 	}
 	return op.Run(ctx, steps(op, release, syncer, k), confirm, func(out io.Writer, result step.Result) {
+		op.ControlPlane.EndRecovery(ctx)
 		o.summary(out, op, result)
 	})
+}
+
+// Steps checks the hosts, and returns the steps that the command runs if it writes no kubeconfig.
+func Steps(ctx context.Context, op *operation.Operation) ([]step.Step, error) {
+	release, syncer, err := check(ctx, op, kubeconfig{})
+	if err != nil {
+		return nil, err
+	}
+	return steps(op, release, syncer, kubeconfig{}), nil
 }
 
 // check returns an error with all problems of the hosts. It changes nothing. It also chooses the k0s version of new hosts, and finds what

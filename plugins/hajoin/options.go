@@ -85,7 +85,10 @@ func (o *Options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return op.Run(ctx, op.JoinSteps(join, o.entries), nil, func(out io.Writer, result step.Result) { o.summary(out, op, join, result) })
+	return op.Run(ctx, op.JoinSteps(join, o.entries), nil, func(out io.Writer, result step.Result) {
+		op.ControlPlane.EndRecovery(ctx)
+		o.summary(out, op, join, result)
+	})
 }
 
 // check returns an error with all reasons why the controllers can't join. It changes nothing.

@@ -7,17 +7,15 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
 // candidate is a reachable controller that could become the only etcd member.
 type candidate struct {
 	name string
 	data data
-	// index is the last log entry that its etcd knows to be committed.
-	index uint64
-	role  string // from an interrupted recovery
-	// awaits has the SSH addresses of controllers that an interrupted recovery was adding to this one.
-	awaits []string
+	view etcd.View // if its data is available
+	note k0s.Note  // from an interrupted recovery; zero if there's none
 }
 
 // data is the state of a controller's etcd data.
@@ -28,49 +26,119 @@ const (
 	stopped        // k0s isn't running, so the data's age is unknown
 	broken         // k0s is running, but its etcd doesn't respond
 	available      // its etcd responds
+	halted         // a recovery has stopped k0s, and the data hasn't changed since
 )
 
-// Roles of hosts in a recovery, which pkg/k0s stores on them. The survivor's role also has the path of the copy of its data.
-const (
-	roleSurvivor = "survivor"
-	roleExcluded = "excluded"
-	// roleAwaiting marks the survivor once it works again. It's followed by the SSH addresses of the controllers that still have to join.
-	roleAwaiting = "awaiting "
-)
-
-// choose returns the index of the candidate with the most recent data. If there's a better way to get the quorum back, or no data, it returns
-// an error. voters is the number of etcd's voters, including unreachable ones.
-func choose(candidates []candidate, voters int) (int, error) {
-	if i := slices.IndexFunc(candidates, func(c candidate) bool { return strings.HasPrefix(c.role, roleSurvivor) }); i >= 0 {
-		return i, nil
+// member returns the ID of its etcd member, or 0 if that's unknown.
+func (c candidate) member() uint64 {
+	if c.data == halted {
+		return c.note.Member
 	}
-	named := func(state data) []string {
-		var names []string
-		for _, c := range candidates {
-			if c.data == state && c.role != roleExcluded {
-				names = append(names, c.name)
-			}
+	return c.view.Status.ID
+}
+
+// index returns the last log entry that its etcd knows to be committed.
+func (c candidate) index() uint64 {
+	if c.data == halted {
+		return c.note.Index
+	}
+	return c.view.Status.Index
+}
+
+// chosenBefore reports whether an interrupted recovery had chosen it as the survivor.
+func (c candidate) chosenBefore() bool { return c.note.Member != 0 && c.note.Member == c.note.Survivor }
+
+// eligible reports whether its data is known, and may be the most recent.
+func (c candidate) eligible() bool {
+	return c.data == available || c.data == halted && c.chosenBefore()
+}
+
+// isolated reports whether an interrupted recovery has made it the only member, and hasn't started it yet.
+func (c candidate) isolated() bool { return c.data == halted && c.note.Isolated }
+
+// formed reports whether it runs as the only member, because of a recovery that was interrupted after that.
+func (c candidate) formed() bool {
+	return c.data == available && c.note.Isolated && c.note.Member == c.member() &&
+		len(c.view.Members) == 1 && c.view.ReadErr == nil
+}
+
+// names returns the names of the candidates that meet a condition.
+func names(candidates []candidate, condition func(candidate) bool) []string {
+	var list []string
+	for _, c := range candidates {
+		if condition(c) {
+			list = append(list, c.name)
 		}
-		return names
 	}
+	return list
+}
+
+// choose returns the index of the candidate with the most recent data. If there's a better way to get the quorum back, or
+// data of unknown age, or none, it returns an error. voters is the number of etcd's voters, including unreachable ones.
+//
+// A note never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
+func choose(candidates []candidate, voters int) (int, error) {
+	known := names(candidates, func(c candidate) bool { return c.member() != 0 })
+	enough := voters > 0 && len(known) >= etcd.Quorum(voters) && !slices.ContainsFunc(candidates, candidate.isolated)
+	toStart := names(candidates, func(c candidate) bool {
+		hasSurvivor := slices.ContainsFunc(candidates, func(s candidate) bool {
+			return s.eligible() && s.member() == c.note.Survivor
+		})
+		return c.data == stopped || c.data == halted && (enough || !hasSurvivor)
+	})
+	failing := names(candidates, func(c candidate) bool { return c.data == broken })
+	best := mostRecent(candidates)
+	failingSurvivor := slices.ContainsFunc(candidates, func(c candidate) bool { return c.data == broken && c.chosenBefore() })
 	switch {
-	case voters > 0 && len(named(available)) >= etcd.Quorum(voters):
-		return 0, fmt.Errorf("%d of %d etcd members respond, which is enough for a quorum, but they can't reach each other: check the network, "+
-			"and allow port 2380 between the controllers", len(named(available)), voters)
-	case len(named(stopped)) > 0:
-		return 0, fmt.Errorf("k0s is stopped on %s. This may be why the quorum is lost, and the data there may be the most recent: run `k0s start` "+
-			"there, and try again", strings.Join(named(stopped), ", "))
-	case len(named(available)) == 0 && len(named(broken)) > 0:
-		return 0, fmt.Errorf("etcd doesn't start on %s: see `journalctl -u k0scontroller` there. If its data is damaged, restore a backup with "+
-			"--from-backup", strings.Join(named(broken), ", "))
-	case len(named(available)) == 0:
+	case best < 0 && len(failing) > 0 && (len(toStart) == 0 || failingSurvivor):
+		return 0, fmt.Errorf("etcd doesn't start on %s: see `journalctl -u k0scontroller` there. If its data is damaged, "+
+			"restore a backup with --from-backup", strings.Join(failing, ", "))
+	case len(toStart) > 0:
+		return 0, fmt.Errorf("k0s is stopped on %s. This may be why the quorum is lost, and the data there may be the most "+
+			"recent: run `k0s start` there, and try again", strings.Join(toStart, ", "))
+	case best < 0:
 		return 0, errors.New("no reachable controller has data: restore a backup with --from-backup")
 	}
+	if err := checkSameHistory(candidates); err != nil {
+		return 0, err
+	}
+	if enough {
+		return 0, fmt.Errorf("%d of %d etcd members respond, which is enough for a quorum, but they can't reach each other: "+
+			"check the network, and allow port 2380 between the controllers", len(known), voters)
+	}
+	return best, nil
+}
+
+// mostRecent returns the index of the eligible candidate with the most recent data, or -1. Among equals, it prefers the
+// survivor of an interrupted recovery, and then the first.
+func mostRecent(candidates []candidate) int {
 	best := -1
 	for i, c := range candidates {
-		if c.data == available && c.role != roleExcluded && (best < 0 || c.index > candidates[best].index) {
+		if !c.eligible() {
+			continue
+		}
+		if best < 0 || c.index() > candidates[best].index() || c.index() == candidates[best].index() && c.data == halted {
 			best = i
 		}
 	}
-	return best, nil
+	return best
+}
+
+// checkSameHistory returns an error if the indexes of two candidates can't be compared. A restore starts a new log, and
+// after a recovery, the removed members can continue the old one.
+func checkSameHistory(candidates []candidate) error {
+	for i, a := range candidates {
+		for _, b := range candidates[:i] {
+			if a.data != available || b.data != available {
+				continue
+			}
+			listEachOther := etcd.Member{ID: a.member()}.In(b.view.Members) && etcd.Member{ID: b.member()}.In(a.view.Members)
+			if a.view.Status.Cluster != b.view.Status.Cluster || !listEachOther {
+				return fmt.Errorf("%s and %s aren't members of the same etcd cluster, so it isn't clear which data is the most "+
+					"recent: one of them is left from before a removal, recovery or restore. Power it off, and remove it "+
+					"from the cluster file", b.name, a.name)
+			}
+		}
+	}
+	return nil
 }

@@ -9,10 +9,31 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
+
+// live returns a candidate whose etcd responds. All of these are members of the same cluster.
+func live(name string, index uint64) candidate {
+	members := []etcd.Member{{ID: 'a'}, {ID: 'b'}, {ID: 'c'}}
+	return candidate{name: name, data: available, view: etcd.View{
+		Status: etcd.Status{ID: uint64(name[0]), Index: index}, Members: members, ReadErr: errors.New("no leader"),
+	}}
+}
+
+// noted returns a candidate with the note of a recovery that has chosen a survivor.
+func noted(name string, state data, index uint64, survivor uint64) candidate {
+	return candidate{name: name, data: state, note: k0s.Note{Member: uint64(name[0]), Index: index, Survivor: survivor}}
+}
+
+func with(c candidate, change func(*candidate)) candidate {
+	change(&c)
+	return c
+}
+
+func isolated(c *candidate) { c.note.Isolated = true }
 
 func TestChoose(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -20,20 +41,31 @@ func TestChoose(t *testing.T) {
 		candidates []candidate
 		want       string // the survivor's name, or a part of the error
 	}{
-		"only one responds": {3, []candidate{{name: "a"}, {name: "b", data: available, index: 7}}, "b"},
-		"most recent data":  {5, []candidate{{name: "a", data: available, index: 7}, {name: "b", data: available, index: 9}}, "b"},
-		"equal data":        {5, []candidate{{name: "a", data: available, index: 9}, {name: "b", data: available, index: 9}}, "a"},
-		"damaged data":      {5, []candidate{{name: "a", data: broken}, {name: "b", data: available, index: 1}}, "b"},
-		"network failure":   {3, []candidate{{name: "a", data: available}, {name: "b", data: available}}, "2 of 3 etcd members respond, which is enough"},
-		"stopped":           {5, []candidate{{name: "a", data: available, index: 7}, {name: "b", data: stopped}}, "k0s is stopped on b."},
+		"only one responds": {3, []candidate{{name: "a"}, live("b", 7)}, "b"},
+		"most recent data":  {5, []candidate{live("a", 7), live("b", 9)}, "b"},
+		"equal data":        {5, []candidate{live("a", 9), live("b", 9)}, "a"},
+		"damaged data":      {5, []candidate{{name: "a", data: broken}, live("b", 1)}, "b"},
+		"network failure":   {3, []candidate{live("a", 1), live("b", 1)}, "2 of 3 etcd members respond, which is enough"},
+		"stopped":           {5, []candidate{live("a", 7), {name: "b", data: stopped}}, "k0s is stopped on b."},
 		"no data":           {0, []candidate{{name: "a"}}, "restore a backup with --from-backup"},
 		"only damaged data": {0, []candidate{{name: "a", data: broken}}, "etcd doesn't start on a"},
-		"interrupted before the survivor was the only member": {0, []candidate{
-			{name: "a", data: stopped, role: roleExcluded}, {name: "b", data: stopped, role: roleSurvivor + " /var/lib/k0s/etcd-1"},
+
+		"interrupted":                  {5, []candidate{noted("a", halted, 9, 'b'), noted("b", halted, 9, 'b')}, "b"},
+		"only the other one is halted": {5, []candidate{noted("a", halted, 7, 'b'), live("b", 9)}, "b"},
+		"newer data has returned":      {5, []candidate{noted("a", halted, 9, 'a'), live("b", 10)}, "b"},
+		"enough members have returned": {3, []candidate{noted("a", halted, 9, 'a'), live("b", 9)}, "k0s is stopped on a."},
+		"too late for them to return":  {3, []candidate{live("b", 9), with(noted("a", halted, 9, 'a'), isolated)}, "a"},
+		"the survivor has run since":   {3, []candidate{noted("a", stopped, 9, 'a'), live("b", 50)}, "k0s is stopped on a."},
+		"the survivor is lost":         {5, []candidate{noted("a", halted, 9, 'b')}, "k0s is stopped on a."},
+		"the survivor doesn't start":   {5, []candidate{noted("a", halted, 9, 'b'), noted("b", broken, 9, 'b')}, "etcd doesn't start on b"},
+		"an old note says survivor": {5, []candidate{
+			with(live("a", 9), func(c *candidate) { c.note = noted("a", stopped, 99, 'a').note }), live("b", 10),
 		}, "b"},
-		"interrupted while the others were stopped": {5, []candidate{
-			{name: "a", data: available, index: 9, role: roleSurvivor + " /x"}, {name: "b", data: available, index: 10},
-		}, "a"},
+		"an old note says excluded": {3, []candidate{with(live("a", 9), func(c *candidate) { c.note.Survivor = 'b' })}, "a"},
+		"data from before a restore": {5, []candidate{
+			live("a", 9), with(live("b", 900), func(c *candidate) { c.view.Status.Cluster++ }),
+		}, "aren't members of the same etcd cluster"},
+		"data from before a recovery": {5, []candidate{live("a", 9), live("d", 900)}, "aren't members of the same etcd cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			i, err := choose(c.candidates, c.voters)
@@ -55,7 +87,7 @@ func TestMayHaveQuorum(t *testing.T) {
 		voters, lost int
 		want         bool
 	}{{3, 2, true}, {3, 1, false}, {5, 3, true}, {5, 2, false}, {1, 0, false}} {
-		r := recovery{voters: c.voters, lost: make([]etcd.Member, c.lost)}
+		r := recovery{members: make([]etcd.Member, c.voters), lost: make([]etcd.Member, c.lost)}
 		if got := r.mayHaveQuorum(); got != c.want {
 			t.Errorf("%d of %d lost: got %v", c.lost, c.voters, got)
 		}
@@ -70,16 +102,47 @@ func TestSettled(t *testing.T) {
 		candidates []candidate
 		want       bool
 	}{
-		"quorum":                 {quorum, []candidate{{data: available}, {data: broken}}, true},
-		"two hosts are lost":     {nil, []candidate{{data: available}}, true},
-		"etcd is starting":       {nil, []candidate{{data: available}, {data: broken}}, false},
-		"no leader yet":          {nil, []candidate{{data: available}, {data: available}}, false},
-		"interrupted recovery":   {nil, []candidate{{data: broken, role: roleSurvivor + " /x"}}, true},
-		"k0s is stopped on both": {nil, []candidate{{data: stopped}, {data: stopped}}, true},
+		"quorum":                   {quorum, []candidate{{data: available}, {data: broken}}, true},
+		"two hosts are lost":       {nil, []candidate{{data: available}}, true},
+		"etcd is starting":         {nil, []candidate{{data: available}, {data: broken}}, false},
+		"no leader yet":            {nil, []candidate{{data: available}, {data: available}}, false},
+		"interrupted recovery":     {nil, []candidate{noted("a", halted, 9, 'a')}, true},
+		"the survivor is starting": {nil, []candidate{with(noted("a", broken, 9, 'a'), isolated)}, false},
+		"k0s is stopped on both":   {nil, []candidate{{data: stopped}, {data: stopped}}, true},
 	} {
 		d := diagnosis{state: etcd.State{Members: three, Views: c.views}, candidates: c.candidates}
-		if got := d.settled(); got != c.want {
+		if got := d.patience() == 0; got != c.want {
 			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestSurvivorWhileEtcdHasAQuorum(t *testing.T) {
+	working := func(c *candidate) { c.view.ReadErr = nil }
+	formed := with(live("a", 20), func(c *candidate) {
+		c.note, c.view.ReadErr, c.view.Members = k0s.Note{Member: 'a', Survivor: 'a', Isolated: true}, nil, c.view.Members[:1]
+	})
+	for name, c := range map[string]struct {
+		candidates []candidate
+		want       string // the survivor's name, a part of the error, or nothing if there's nothing to recover
+	}{
+		"the excluded host comes first": {[]candidate{noted("b", halted, 9, 'a'), formed}, "a"},
+		"others have joined since":      {[]candidate{with(formed, func(c *candidate) { c.view.Members = live("a", 0).view.Members })}, ""},
+		"the note is about another one": {[]candidate{with(formed, func(c *candidate) { c.note.Member++ })}, ""},
+		"the quorum has returned":       {[]candidate{noted("a", halted, 9, 'a'), with(live("b", 50), working)}, ""},
+		"it has returned too late":      {[]candidate{with(noted("a", halted, 9, 'a'), isolated), with(live("b", 50), working)}, "ha-eject a"},
+		"two control planes":            {[]candidate{formed, with(live("b", 50), working)}, "a quorum of their own on b"},
+	} {
+		quorum := map[uint64]etcd.View{1: {Status: etcd.Status{ID: 1, Leader: 1}}}
+		d, got := diagnosis{state: etcd.State{Views: quorum}, candidates: c.candidates}, ""
+		if !d.working() {
+			i, err := d.survivor("")
+			if got = c.candidates[i].name; err != nil {
+				got = err.Error()
+			}
+		}
+		if len(c.want) <= 1 && got != c.want || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -18,13 +19,13 @@ const long = `Make a control plane work again after etcd has lost its quorum.
 
 The command first shows which controllers respond, and how recent their data is. It changes nothing if etcd still has its
 quorum. Otherwise, it makes the controller with the most recent data the only etcd member, and then adds the other
-controllers in the cluster file that it can reach. Before it changes etcd's data, it makes a copy.
+controllers in the cluster file that it can reach. Each of them keeps a copy of its etcd data.
 
 If an unreachable controller still runs, there could be two control planes with different data. So you have to confirm for
 each one that it's powered off or disconnected.
 
 If no controller has data, use --from-backup. It restores a backup from kubectl ha-backup or k0s backup on the first
-controller in the cluster file, and then sets up the others.
+controller in the cluster file, and then sets up the others. It refuses while the backup's control plane still runs.
 
 If the command is interrupted, run it again to finish.`
 
@@ -37,12 +38,17 @@ const example = `  # Recover from the loss of two of three controllers
   # Rebuild the control plane on new hosts
   kubectl ha-recover -f cluster.yaml --from-backup backup.tar.gz`
 
-// RunFunc runs another of our commands, such as "ha-join", with these arguments.
-type RunFunc func(ctx context.Context, command string, args ...string) error
+// Commands are the other commands, which add controllers after a recovery or restore.
+type Commands struct {
+	// Run runs a command, such as "ha-join", with these arguments.
+	Run func(ctx context.Context, command string, args ...string) error
+	// InitSteps checks the hosts, and returns the steps of ha-init for them.
+	InitSteps func(ctx context.Context, op *operation.Operation) ([]step.Step, error)
+}
 
-// New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut. It uses run to add controllers.
-func New(streams genericiooptions.IOStreams, run RunFunc) *cobra.Command {
-	o := newOptions(streams, run)
+// New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
+func New(streams genericiooptions.IOStreams, commands Commands) *cobra.Command {
+	o := newOptions(streams, commands)
 	command := &cobra.Command{
 		Use:           "kubectl-ha_recover -f FILE",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},

@@ -2,15 +2,19 @@ package harecover
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -19,7 +23,7 @@ import (
 )
 
 func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard(), nil)
+	command := New(genericiooptions.NewTestIOStreamsDiscard(), Commands{})
 	var out bytes.Buffer
 	command.SetOut(&out)
 	command.SetArgs([]string{"--help"})
@@ -36,7 +40,7 @@ func lostQuorum(t *testing.T) *recovery {
 	w.ControlPlane("10.10.0.2")
 	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
 	return &recovery{
-		survivor: cp.Controllers[0], copy: "/var/lib/k0s/etcd-20260102T150405Z", voters: 3,
+		survivor: cp.Controllers[0], members: make([]etcd.Member, 3),
 		lost:     []etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2")},
 		findings: []string{"cp1 (10.10.0.2): etcd data from 2026-01-02 15:04:05, 12s ago", "root@10.10.1.2:22: unreachable"},
 	}
@@ -82,89 +86,88 @@ func (t *terminal) Read(p []byte) (int, error) {
 }
 
 func TestSummary(t *testing.T) {
-	o := newOptions(genericiooptions.NewTestIOStreamsDiscard(), nil)
+	o := newOptions(genericiooptions.NewTestIOStreamsDiscard(), Commands{})
 	o.File = "cluster.yaml"
 	var out bytes.Buffer
-	o.summary(&out, lostQuorum(t), step.Result{Changed: 8, Elapsed: 12 * time.Second})
+	o.summary(&out, lostQuorum(t), step.Result{Changed: 8, Elapsed: 12 * time.Second},
+		map[string][]string{"cp1": {k0s.KeptDataPath(time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC))}})
 	golden.Compare(t, "summary", out.String())
 }
 
-func TestRestoreContinuesAnInterruptedRun(t *testing.T) {
+func TestRestoreChecksTheData(t *testing.T) {
 	const first, second = "10.10.0.2", "10.10.1.2"
-	backup := k0s.Backup{CA: []byte(machinetest.CA), Config: []byte("spec: {}"), Taken: time.Unix(0, 0)}
+	now, sum := time.Now(), []byte{1}
 	for name, c := range map[string]struct {
-		role, stopped     string
-		restored, refused bool
+		note     *k0s.Note // on the first controller
+		change   func(w *machinetest.World)
+		restored bool
+		refused  string
 	}{
-		"the data is incomplete":        {role: roleRestoring, stopped: first},
-		"k0s hasn't started yet":        {role: "restored 1970-01-01T00:00:00Z", stopped: first, restored: true},
-		"another backup was restored":   {role: "restored 2026-01-01T00:00:00Z", stopped: first, refused: true},
-		"another controller is joining": {stopped: second},
+		"the cluster is running": {refused: "k0s is running"},
+		"it's stopped":           {change: func(w *machinetest.World) { w.Stop(first) }, refused: "may be more recent"},
+		"interrupted":            {note: &k0s.Note{Backup: sum, Began: now}, restored: true},
+		"another one is joining": {note: &k0s.Note{Backup: sum, Began: now}, change: func(w *machinetest.World) { w.ControlPlane(second) }, restored: true},
+		"k0s has never started":  {note: &k0s.Note{Backup: sum, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
+		"it's in use since":      {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, refused: "an earlier restore"},
+		"another backup":         {note: &k0s.Note{Backup: []byte{2}, Began: now}, refused: "an earlier restore"},
+		"another cluster": {
+			change:  func(w *machinetest.World) { w.Hosts[first].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA },
+			refused: "another cluster than the backup",
+		},
 	} {
 		w := machinetest.New(t, machinetest.ClusterFile)
-		w.ControlPlane(first, c.stopped)
-		w.Stop(c.stopped)
-		w.Hosts[first].Files[k0s.RecoveryPath] = c.role
-		r := &restoration{backup: backup}
-		problems := r.check(t.Context(), operationtest.New(t, w, etcdtest.New(), nil).ControlPlane)
-		if r.restored != c.restored || (len(problems) > 0) != c.refused {
-			t.Errorf("%s: restored is %v, problems are %v", name, r.restored, problems)
+		w.ControlPlane(first)
+		if c.change != nil {
+			c.change(w)
+		}
+		op := operationtest.New(t, w, etcdtest.New(), nil)
+		op.ControlPlane.Controllers[0].Note = c.note
+		r := &restoration{backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}, former: config.Object{}, now: now}
+		r.ca, _ = kube.Fingerprint([]byte(machinetest.CA))
+		err := errors.Join(r.check(t.Context(), op)...)
+		if r.restored != c.restored || (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
+			t.Errorf("%s: restored is %v, problems are %v", name, r.restored, err)
 		}
 	}
 }
 
 func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
-	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
-	other := cp.Controllers[1]
-	if err := finish("", cp, other).Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	d, err := diagnose(t.Context(), cp, cp.Controllers, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if d.interrupted() {
-		t.Error("it would repeat the steps, and delete the objects of the joining controller")
-	}
-	if awaited := d.awaited(cp.Controllers); len(awaited) != 1 || awaited[0] != other {
-		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), other.Address)
+	controllers := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Controllers
+	d := diagnosis{candidates: []candidate{with(live("a", 1), func(c *candidate) { c.note.Joining = sshAddresses(controllers[1:2]) })}}
+	if awaited := d.awaited(controllers); len(awaited) != 1 || awaited[0] != controllers[1] {
+		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), controllers[1].Address)
 	}
 }
 
-func TestNoRecoveryIfTheQuorumHasReturned(t *testing.T) {
+func TestRecheck(t *testing.T) {
 	for name, c := range map[string]struct {
-		leader uint64
-		role   string // of the second controller
-		code   int
+		leader   uint64
+		survivor int
+		code     int
 	}{
-		"still lost":                {0, "", cli.ExitDone},
-		"it has returned":           {1, "", cli.ExitRefused},
-		"an earlier run isn't done": {1, roleExcluded, cli.ExitDone},
+		"still lost":                   {0, 0, cli.ExitDone},
+		"the quorum has returned":      {1, 0, cli.ExitRefused},
+		"another one is the only live": {0, 1, cli.ExitRetry},
 	} {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", "10.10.1.2")
-		w.Hosts["10.10.1.2"].Files[k0s.RecoveryPath] = c.role
-		e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
-		e.Leader = c.leader
+		e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2"))
+		e.Leader, e.Silent[2] = c.leader, true
 		cp := operationtest.New(t, w, e, nil).ControlPlane
-		err := recheck("", cp, &recovery{survivor: cp.Controllers[0], others: cp.Controllers[1:]}).Run(t.Context())
-		if cli.ExitCode(err) != c.code {
+		r := &recovery{survivor: cp.Controllers[c.survivor], others: cp.Controllers[1-c.survivor:][:1]}
+		if err := recheck("", cp, r).Run(t.Context()); cli.ExitCode(err) != c.code {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }
 
-func TestRestoreOnlyOverwritesItsOwnIncompleteData(t *testing.T) {
-	for role, code := range map[string]int{"": cli.ExitRetry, roleRestoring: cli.ExitDone} {
-		w := machinetest.New(t, machinetest.ClusterFile)
-		w.ControlPlane("10.10.0.2")
-		w.Hosts["10.10.0.2"].Files[k0s.RecoveryPath] = role
-		seed := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed
-		if err := checkEmpty("", seed, &restoration{}).Run(t.Context()); cli.ExitCode(err) != code {
-			t.Errorf("role %q: got %v", role, err)
-		}
+func TestRestoreRefusesDataThatHasJustAppeared(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	seed := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed
+	w.ControlPlane("10.10.0.2")
+	if err := checkEmpty("", seed, &restoration{}).Run(t.Context()); cli.ExitCode(err) != cli.ExitRetry {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -186,13 +189,13 @@ func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 	other := w.Hosts["10.10.1.2"]
 	other.Answer = func(command string) (string, error) {
 		if strings.HasPrefix(command, "for f in") {
-			return "/etc/cni\n/opt/cni\n" + k0s.RecoveryPath, nil
+			return "/etc/cni\n/opt/cni\n" + k0s.ConfigPath, nil
 		}
 		return "", nil
 	}
 	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
 	err := reset("", w.Settings, &recovery{others: cp.Controllers[1:]}).Run(t.Context())
-	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "rm -rf -- "+k0s.RecoveryPath) {
+	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "rm -rf -- "+k0s.ConfigPath) {
 		t.Errorf("got %v after:\n%s", err, did)
 	}
 }

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -23,16 +21,18 @@ import (
 // recovery is a control plane without a quorum, and how to repair it.
 type recovery struct {
 	survivor *controlplane.Controller
-	copy     string                     // path of the copy of the survivor's etcd data
 	others   []*controlplane.Controller // reachable ones, which join again
+	members  []etcd.Member              // before the recovery
 	lost     []etcd.Member              // unreachable voters
-	voters   int                        // before the recovery
 	silent   []*controlplane.Controller // unreachable hosts in the file
 	findings []string                   // a line for each controller
+	began    time.Time                  // of the first run, which names the copy of the survivor's data
 
+	// notes are what the controllers get when k0s stops there. recheck sets them.
+	notes map[*controlplane.Controller]k0s.Note
 	// formed is set once the survivor is the only member. After that, nothing can be undone.
 	formed bool
-	// resumed is set if an earlier run was interrupted. It may have made the survivor the only member, which doesn't show while k0s is stopped.
+	// resumed is set if an interrupted run has stopped k0s. Starting it again could start two control planes.
 	resumed bool
 }
 
@@ -49,29 +49,27 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 	var clients map[uint64]controlplane.Etcd
 	d.state, clients, _ = cp.Ask(ctx, controllers) // those that don't respond are in the findings
 	d.candidates, d.findings = make([]candidate, len(controllers)), make([]string, len(controllers))
-	var mu sync.Mutex
 	err := machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-		role, err := m.K0s.RecoveryRole(ctx)
-		if err != nil {
+		if err := m.ReadNote(ctx); err != nil {
 			return err
 		}
-		c := candidate{name: m.Name(), role: role}
-		if addresses, found := strings.CutPrefix(role, roleAwaiting); found {
-			c.role, c.awaits = "", strings.Fields(addresses) // if the quorum is lost again, this host is like any other
+		c := candidate{name: m.Name()}
+		if m.Note != nil && m.Note.Backup == nil {
+			c.note = *m.Note
 		}
 		finding := "no etcd data"
 		view, responds := d.state.Views[m.MemberID()]
 		switch {
-		case responds && m.MemberID() != 0 && !view.Status.Learner:
-			c.data, c.index = available, view.Status.Index
+		case responds && !view.Status.Learner:
+			c.data, c.view = available, view
 			finding = "etcd data " + age(ctx, clients[m.MemberID()], now)
+		case c.note.Unchanged && c.note.Survivor != 0:
+			c.data, finding = halted, "an interrupted recovery has stopped k0s, and its data hasn't changed since"
 		case m.EtcdData && m.Starts():
 			c.data, finding = broken, "etcd doesn't respond"
 		case m.EtcdData:
 			c.data, finding = stopped, "k0s is stopped"
 		}
-		mu.Lock()
-		defer mu.Unlock()
 		i := slices.Index(controllers, m)
 		d.candidates[i], d.findings[i] = c, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, finding)
 		return nil
@@ -82,14 +80,25 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 	return d, err
 }
 
+// members returns etcd's members before the recovery.
+func (d diagnosis) members() []etcd.Member {
+	for _, c := range d.candidates {
+		if c.formed() || c.data == halted && c.chosenBefore() {
+			return c.note.Members
+		}
+	}
+	return d.state.Members
+}
+
 // settleTimeout is how long awaitDiagnosis waits. k0s restarts etcd within this time.
 const settleTimeout = 15 * time.Second
 
 // awaitDiagnosis diagnoses the control plane. If etcd may soon have its quorum back without a recovery, it waits.
 func awaitDiagnosis(ctx context.Context, cp *controlplane.ControlPlane, now time.Time) (d diagnosis, err error) {
-	deadline := time.Now().Add(min(settleTimeout, cp.Timeout))
+	start := time.Now()
 	for waiting := false; ; waiting = true {
-		if d, err = diagnose(ctx, cp, cp.Controllers, now); err != nil || d.settled() || time.Now().After(deadline) {
+		d, err = diagnose(ctx, cp, cp.Controllers, now)
+		if err != nil || time.Since(start) >= min(d.patience(), cp.Timeout) {
 			return d, err
 		}
 		if !waiting {
@@ -103,15 +112,20 @@ func awaitDiagnosis(ctx context.Context, cp *controlplane.ControlPlane, now time
 	}
 }
 
-// settled reports whether waiting won't change the diagnosis. Otherwise, etcd is restarting on a controller, or the members that respond can elect
-// a leader.
-func (d diagnosis) settled() bool {
+// patience returns how long waiting could change the diagnosis: while etcd starts on a controller, or while the members
+// that respond can elect a leader.
+func (d diagnosis) patience() time.Duration {
 	count := map[data]int{}
 	for _, c := range d.candidates {
+		if c.note.Isolated && c.data == broken { // an interrupted run has just started k0s
+			return time.Minute
+		}
 		count[c.data]++
 	}
-	return d.state.HasQuorum() || d.interrupted() ||
-		count[broken] == 0 && count[available] < etcd.Quorum(etcd.Voters(d.state.Members))
+	if d.state.HasQuorum() || count[broken] == 0 && count[available] < etcd.Quorum(etcd.Voters(d.state.Members)) {
+		return 0
+	}
+	return settleTimeout
 }
 
 // age says how recent a member's data is, such as "from 2026-01-02 15:04:05, 12s ago".
@@ -124,45 +138,66 @@ func age(ctx context.Context, client controlplane.Etcd, now time.Time) string {
 	return fmt.Sprintf("from %s, %s ago", last.Local().Format(time.DateTime), now.Sub(last).Round(time.Second))
 }
 
-// interrupted reports whether an earlier recovery ended before the other controllers could begin to join.
-func (d diagnosis) interrupted() bool {
-	return slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.role != "" })
+// working reports whether etcd has its quorum, and no recovery has anything to do with it.
+func (d diagnosis) working() bool {
+	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.formed() || c.isolated() })
 }
-
-// working reports whether there's nothing to recover.
-func (d diagnosis) working() bool { return d.state.HasQuorum() && !d.interrupted() }
 
 // awaited returns the reachable controllers that an earlier recovery was adding when it ended.
 func (d diagnosis) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {
 	return slices.DeleteFunc(slices.Clone(controllers), func(m *controlplane.Controller) bool {
-		return !slices.ContainsFunc(d.candidates, func(c candidate) bool { return slices.Contains(c.awaits, m.Entry.Conn.Address()) })
+		return !slices.ContainsFunc(d.candidates, func(c candidate) bool {
+			return c.data == available && slices.Contains(c.note.Joining, m.Entry.Conn.Address())
+		})
 	})
+}
+
+// survivor returns the index of the candidate that the recovery continues with. flags select the cluster in commands.
+func (d diagnosis) survivor(flags string) (int, error) {
+	if !d.state.HasQuorum() {
+		return choose(d.candidates, etcd.Voters(d.members()))
+	}
+	i := slices.IndexFunc(d.candidates, func(c candidate) bool { return c.formed() || c.isolated() })
+	rivals := names(d.candidates, func(c candidate) bool { return c.data == available && c.view.ReadErr == nil && !c.formed() })
+	if len(rivals) == 0 && i >= 0 && d.candidates[i].formed() {
+		return i, nil
+	}
+	name := d.candidates[i].name
+	if d.candidates[i].formed() {
+		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the former members have a quorum "+
+			"of their own on %s: power off the hosts whose data you don't want, and try again", name, cli.List(rivals))
+	}
+	return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers have "+
+		"their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: kubectl ha-eject %s%s",
+		name, name, flags)
 }
 
 // plan decides how to recover the control plane. Afterwards, cp only consists of the remaining members.
 func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.Time) (*recovery, error) {
 	cp := op.ControlPlane
-	r := &recovery{
-		findings: d.findings, voters: etcd.Voters(d.state.Members), survivor: cp.Seed, formed: d.state.HasQuorum(),
-		silent: slices.Clone(cp.Unreachable), resumed: d.interrupted(),
+	i, err := d.survivor(op.Options.WithClusterFlags(""))
+	if err != nil {
+		return nil, op.Preflight(ctx, []error{err})
 	}
-	if !r.formed {
-		i, err := choose(d.candidates, r.voters)
-		if err != nil {
-			return nil, op.Preflight(ctx, []error{err})
-		}
-		r.survivor = cp.Controllers[i]
-		if _, r.copy, _ = strings.Cut(d.candidates[i].role, " "); r.copy == "" {
-			r.copy = path.Join(r.survivor.Entry.DataDirOrDefault(), "etcd-"+now.UTC().Format("20060102T150405Z"))
-		}
+	chosen := d.candidates[i]
+	r := &recovery{
+		survivor: cp.Controllers[i], members: d.members(), findings: d.findings, silent: slices.Clone(cp.Unreachable),
+		began: now, formed: chosen.formed(),
+		resumed: slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.data == halted }),
+	}
+	if chosen.data == halted || r.formed {
+		r.began = chosen.note.Began
 	}
 	for i, m := range cp.Controllers {
-		if m != r.survivor && (!r.formed || d.candidates[i].role == roleExcluded || d.candidates[i].data == missing) {
+		// Once the survivor works, a host with other data may have returned. Only the user knows what that data is worth.
+		c := d.candidates[i]
+		replaceable := !r.formed || c.data == missing || c.note.Survivor == chosen.member() && c.note.Began.Equal(r.began)
+		if m != r.survivor && replaceable {
 			r.others = append(r.others, m)
 		}
 	}
-	for _, member := range d.state.Members {
-		if !member.Learner && !r.formed && !slices.ContainsFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Runs(member) }) {
+	for _, member := range r.members {
+		if !member.Learner && !slices.ContainsFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Runs(member) }) {
 			r.lost = append(r.lost, member)
 		}
 	}
@@ -172,8 +207,10 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 		}
 		r.survivor.MarkStopped() // so that no step uses its API before it works again
 	}
-	for _, m := range slices.Concat(r.others, cp.Unreachable) {
-		cp.Exclude(m.Entry)
+	for _, m := range slices.Concat(cp.Controllers, cp.Unreachable) {
+		if m != r.survivor {
+			cp.Exclude(m.Entry)
+		}
 	}
 	cp.SetSeed(r.survivor)
 	return r, nil
@@ -253,14 +290,22 @@ func (r *recovery) lostNames() []string {
 	return names
 }
 
+// lostEntry returns the entry of an unreachable controller, or nil if none is in the cluster file.
+func (r *recovery) lostEntry() *config.HostEntry {
+	if len(r.silent) == 0 {
+		return nil
+	}
+	return r.silent[0].Entry
+}
+
 // mayHaveQuorum reports whether the unreachable members could still have a quorum, if they're running.
 func (r *recovery) mayHaveQuorum() bool {
-	return len(r.lost) > 0 && len(r.lost) >= etcd.Quorum(r.voters)
+	return !r.formed && len(r.lost) > 0 && len(r.lost) >= etcd.Quorum(etcd.Voters(r.members))
 }
 
 // stale returns the other controllers that have data of the former control plane.
 func (r *recovery) stale() []*controlplane.Controller {
 	return slices.DeleteFunc(slices.Clone(r.others), func(m *controlplane.Controller) bool {
-		return !m.BelongsToCluster() && !m.EtcdData && m.Facts.Services[k0s.ControllerService] == ""
+		return !m.BelongsToCluster() && !m.EtcdData && !m.Installed()
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,12 +29,12 @@ type Options struct {
 	PoweredOff []string // unreachable controllers that the user has already confirmed
 	FromBackup string   // path of a backup; empty to use a controller's data
 
-	run RunFunc
-	now func() time.Time
+	commands Commands
+	now      func() time.Time
 }
 
-func newOptions(streams genericiooptions.IOStreams, run RunFunc) *Options {
-	return &Options{Options: operation.NewOptions(streams), run: run, now: time.Now}
+func newOptions(streams genericiooptions.IOStreams, commands Commands) *Options {
+	return &Options{Options: operation.NewOptions(streams), commands: commands, now: time.Now}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -43,24 +44,10 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.FromBackup, "from-backup", "", "backup file to restore if no controller has data")
 }
 
-// Complete reads the cluster file.
-func (o *Options) Complete() error {
-	if err := o.Options.Complete(); err != nil {
-		return err
-	}
-	// This command doesn't work on workers.
-	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
-	return nil
-}
-
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
 	if o.FromBackup != "" {
-		if err := o.restore(ctx); err != nil || o.DryRun != "none" {
-			return err
-		}
-		// The kubeconfig that the user has still works, unless the address has changed.
-		return o.run(ctx, "ha-init", append(o.forward(), "--yes", "--write-kubeconfig=")...)
+		return o.restore(ctx)
 	}
 	return o.recover(ctx)
 }
@@ -74,12 +61,16 @@ func (o *Options) forward() []string {
 	if o.Verbose {
 		args = append(args, "--verbose")
 	}
+	if o.Yes {
+		args = append(args, "--yes")
+	}
 	return args
 }
 
 // recover makes the control plane work again with one controller, and adds the other reachable ones.
 func (o *Options) recover(ctx context.Context) error {
 	o.ConnectTimeout = 5 * time.Second
+	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers() // a recovery doesn't work on workers
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
 		return err
@@ -88,12 +79,16 @@ func (o *Options) recover(ctx context.Context) error {
 	if len(op.ControlPlane.Controllers) == 0 {
 		return cli.Preflight(op.Problems())
 	}
+	if err := op.Preflight(ctx, op.ControlPlane.CheckHosts(o.Cluster.LoadBalancer)); err != nil {
+		return err
+	}
 	d, err := awaitDiagnosis(ctx, op.ControlPlane, o.now())
 	if err != nil {
 		return err
 	}
 	if d.working() {
 		if joining := d.awaited(op.ControlPlane.Controllers); len(joining) > 0 {
+			printKept(o.Out, keptData(ctx, op.ControlPlane.Controllers))
 			return o.join(ctx, op, joining)
 		}
 		o.explain(op, d)
@@ -112,7 +107,9 @@ func (o *Options) recover(ctx context.Context) error {
 		}
 		return r.checkLost(ctx, machine.ConnectBy(connector))
 	}
-	err = op.Run(ctx, steps(op, r), confirm, func(out io.Writer, result step.Result) { o.summary(out, r, result) })
+	err = op.Run(ctx, steps(op, r), confirm, func(out io.Writer, result step.Result) {
+		o.summary(out, r, result, keptData(ctx, append(r.stale(), r.survivor)))
+	})
 	if err != nil || o.DryRun != "none" || len(r.others) == 0 {
 		return err
 	}
@@ -126,14 +123,14 @@ func (o *Options) join(ctx context.Context, op *operation.Operation, joining []*
 	}
 	addresses := sshAddresses(joining)
 	if o.DryRun != "none" {
-		return o.run(ctx, "ha-join", slices.Concat(o.forward(), addresses, []string{"--dry-run=" + o.DryRun})...)
+		return o.commands.Run(ctx, "ha-join", slices.Concat(o.forward(), addresses, []string{"--dry-run=" + o.DryRun})...)
 	}
 	fmt.Fprintf(o.ErrOut, "Adding %s.\n", strings.Join(addresses, ", "))
-	if err := o.run(ctx, "ha-join", append(o.forward(), addresses...)...); err != nil {
+	if err := o.commands.Run(ctx, "ha-join", append(o.forward(), addresses...)...); err != nil {
 		return fmt.Errorf("the control plane works again, but adding the other controllers failed: %w\nTo try again, run: %s", err,
 			o.WithClusterFlags(commandName))
 	}
-	return markAll(ctx, op.ControlPlane, "")
+	return nil
 }
 
 // explain prints why there's nothing to recover, and what to do instead.
@@ -142,6 +139,10 @@ func (o *Options) explain(op *operation.Operation, d diagnosis) {
 	members := health.Members{State: d.state, ObjectsErr: errors.New("not needed"), Flags: o.WithClusterFlags("")}
 	for _, problem := range members.Problems() {
 		fmt.Fprintln(o.Out, problem)
+	}
+	if left := names(d.candidates, func(c candidate) bool { return c.note.Survivor != 0 }); len(left) > 0 {
+		fmt.Fprintf(o.Out, "A recovery was interrupted on %s. To start k0s again, and to repair the load balancer, run:\n  %s\n",
+			cli.List(left), o.WithClusterFlags("kubectl ha-init"))
 	}
 	for _, m := range op.ControlPlane.Controllers {
 		if !slices.ContainsFunc(d.state.Members, m.Runs) {
@@ -153,13 +154,17 @@ func (o *Options) explain(op *operation.Operation, d diagnosis) {
 // confirm shows the findings and what the command is going to do, and asks for confirmation. For each unreachable controller that could be part
 // of another control plane, the user has to type its name, unless it's in poweredOff.
 func (r *recovery) confirm(ctx context.Context, confirmer *cli.Confirmer, poweredOff []string) error {
-	fmt.Fprintln(confirmer.Out, "etcd has lost its quorum:")
+	heading := "etcd has lost its quorum:"
+	if r.formed {
+		heading = "A recovery was interrupted:"
+	}
+	fmt.Fprintln(confirmer.Out, heading)
 	for _, line := range r.findings {
 		fmt.Fprintln(confirmer.Out, "  "+line)
 	}
 	fmt.Fprintf(confirmer.Out, "%s will become the only etcd member. Changes that it doesn't have are lost.\n", r.survivor.Name())
 	for _, m := range r.stale() {
-		fmt.Fprintf(confirmer.Out, "%s will lose its k0s data and join again.\n", m.Name())
+		fmt.Fprintf(confirmer.Out, "%s will be reset and join again. It keeps a copy of its etcd data.\n", m.Name())
 	}
 	if r.mayHaveQuorum() {
 		fmt.Fprintln(confirmer.Out, "If an unreachable controller still runs, it could continue as a second control plane with different data.")
@@ -177,14 +182,35 @@ func (r *recovery) confirm(ctx context.Context, confirmer *cli.Confirmer, powere
 }
 
 // summary prints the outcome and what to do with the lost controllers.
-func (o *Options) summary(out io.Writer, r *recovery, result step.Result) {
+func (o *Options) summary(out io.Writer, r *recovery, result step.Result, kept map[string][]string) {
 	fmt.Fprintf(out, "%s.\n", result)
 	fmt.Fprintf(out, "The control plane works again, with the data of %s.\n", r.survivor.Name())
-	if r.copy != "" {
-		fmt.Fprintf(out, "A copy of its data from before is in %s on that host. You can delete it once everything works.\n", shell.Word(r.copy))
-	}
+	printKept(out, kept)
 	if len(r.lost) > 0 {
-		fmt.Fprintf(out, "%s: if one of these controllers comes back, run this on it:\n  %s\nThen add it again:\n  %s HOST\n",
-			strings.Join(r.lostNames(), ", "), machine.CleanCommand, o.WithClusterFlags("kubectl ha-join"))
+		fmt.Fprintf(out, "%s: if one of these controllers comes back, its etcd data may have changes that are lost now. Copy it if "+
+			"you need them.\nClean the host:\n  %s\nThen add it again:\n  %s HOST\n",
+			strings.Join(r.lostNames(), ", "), machine.CleanCommand(r.lostEntry()), o.WithClusterFlags("kubectl ha-join"))
+	}
+}
+
+// keptData returns the folders with etcd data from before recoveries, by the name of their host.
+func keptData(ctx context.Context, controllers []*controlplane.Controller) map[string][]string {
+	kept := map[string][]string{}
+	for _, m := range controllers {
+		if folders, _ := m.K0s.KeptData(ctx); len(folders) > 0 { // the data is safe, even if it isn't listed
+			kept[m.Name()] = folders
+		}
+	}
+	return kept
+}
+
+// printKept prints where the former etcd data is, and how to delete it.
+func printKept(out io.Writer, kept map[string][]string) {
+	if len(kept) == 0 {
+		return
+	}
+	fmt.Fprintln(out, "These hosts keep their former etcd data, which contains every Secret. Once everything works, delete it:")
+	for _, name := range slices.Sorted(maps.Keys(kept)) {
+		fmt.Fprintf(out, "  on %s: rm -r %s\n", name, shell.Join(kept[name]))
 	}
 }

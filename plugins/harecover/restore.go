@@ -1,13 +1,17 @@
 package harecover
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/manifests"
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -18,101 +22,155 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// roleRestoring marks a host whose data from a backup isn't complete yet.
-const roleRestoring = "restoring"
-
 // restoration rebuilds a control plane from a backup.
 type restoration struct {
-	path    string // of the backup
-	backup  k0s.Backup
+	path   string // of the backup
+	backup k0s.Backup
+	ca     string        // fingerprint of the backup's CA
+	former config.Object // the backup's k0s.yaml
+	now    time.Time
+
 	config  config.Object // k0s.yaml for the first controller
 	release *machine.Release
 	// restored is set if an interrupted run has already restored this backup. k0s may be running with that data.
 	restored bool
 }
 
-// roleRestored marks a host that has all data of this backup.
-func (r *restoration) roleRestored() string {
-	return "restored " + r.backup.Taken.UTC().Format(time.RFC3339)
-}
-
-func (r *restoration) skipIfRestored(context.Context) (string, error) {
-	if r.restored {
-		return "already done", nil
-	}
-	return "", nil
-}
-
-// restore restores the backup on the first controller. It does nothing if that controller already runs the backup's control plane.
-func (o *Options) restore(ctx context.Context) error {
-	r := &restoration{path: o.FromBackup}
-	file, err := os.Open(r.path)
-	if err == nil {
-		r.backup, err = k0s.ReadBackup(file)
-		_ = file.Close() // it was only read
-	}
+// readBackup reads and checks the backup in a file.
+func readBackup(path string, now time.Time) (*restoration, error) {
+	r := &restoration{path: path, now: now}
+	file, err := os.Open(path)
 	if err != nil {
-		return fmt.Errorf("%s: %w", r.path, err)
+		return nil, err
+	}
+	defer file.Close()
+	if r.backup, err = k0s.ReadBackup(file); err != nil {
+		return nil, err
+	}
+	if r.ca, err = kube.Fingerprint(r.backup.CA); err != nil {
+		return nil, err
+	}
+	if r.former, err = config.ParseObject(r.backup.Config); err != nil {
+		return nil, fmt.Errorf("reading its k0s.yaml: %w", err)
+	}
+	return r, nil
+}
+
+// address returns the address at which clients reached the backup's cluster.
+func (r *restoration) address() string {
+	return cmp.Or(r.former.ExternalAddress(), r.former.VirtualAddress(), r.former.PeerAddress())
+}
+
+// restore restores the backup on the first controller. ha-init then sets up everything else.
+func (o *Options) restore(ctx context.Context) error {
+	r, err := readBackup(o.FromBackup, o.now())
+	if err != nil {
+		return fmt.Errorf("%s: %w", o.FromBackup, err)
 	}
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
 		return err
 	}
 	defer op.Close()
-	problems := op.Problems()
-	if len(problems) == 0 {
-		problems = append(op.CheckHosts(), r.check(ctx, op.ControlPlane)...)
-	}
-	if len(problems) > 0 {
-		return op.Preflight(ctx, problems)
-	}
-	if !r.restored && op.ControlPlane.Existed() && op.ControlPlane.Seed.Running() {
-		op.Settings.Report.Warn(fmt.Sprintf("%s already runs the control plane that the backup is from, so the backup isn't restored again",
-			op.ControlPlane.Seed.Name()))
-		return nil
+	cp := op.ControlPlane
+	if err := op.Preflight(ctx, r.check(ctx, op)); err != nil {
+		return err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
-		question := fmt.Sprintf("Restore the backup from %s on %s?", r.backup.Taken.Local().Format(time.DateTime), op.ControlPlane.Seed.Name())
-		return op.Settings.Report.Prompt(func() error { return confirmer.Confirm(ctx, question, "rerun with --yes") })
+		return op.Settings.Report.Prompt(func() error { return r.confirm(ctx, confirmer, cp) })
 	}
-	return op.Run(ctx, restoreSteps(op, r), confirm, func(out io.Writer, result step.Result) {
-		fmt.Fprintf(out, "%s.\n%s runs the restored control plane.\n", result, op.ControlPlane.Seed.Name())
+	err = op.Run(ctx, restoreSteps(op, r), confirm, func(out io.Writer, result step.Result) {
+		fmt.Fprintf(out, "%s.\n%s runs the restored control plane.\n", result, cp.Seed.Name())
 	})
+	if err != nil {
+		return err
+	}
+	if o.DryRun == "none" {
+		// The kubeconfig that the user has still works, unless the address has changed.
+		return o.commands.Run(ctx, "ha-init", append(o.forward(), "--write-kubeconfig=")...)
+	}
+	fmt.Fprintln(o.Out, "Then it sets up the load balancer and the other hosts, like kubectl ha-init:")
+	cp.Seed.MarkRestored(r.ca, r.config)
+	cp.Seed.New = false
+	steps, err := o.commands.InitSteps(ctx, op)
+	if err != nil {
+		return err
+	}
+	return op.Run(ctx, steps, nil, nil)
 }
 
-// check returns the reasons why the backup can't be restored on these hosts. It also prepares the configuration and the k0s version.
-func (r *restoration) check(ctx context.Context, cp *controlplane.ControlPlane) []error {
-	ca, err := kube.Fingerprint(r.backup.CA)
-	if err != nil {
-		return []error{fmt.Errorf("%s: %w", r.path, err)}
+// confirm says whose backup it is and what happens, and asks for confirmation.
+func (r *restoration) confirm(ctx context.Context, confirmer *cli.Confirmer, cp *controlplane.ControlPlane) error {
+	fmt.Fprintf(confirmer.Out, "The backup is from the cluster at %s (CA %.12s), and was taken at %s.\n",
+		cmp.Or(r.address(), "an unknown address"), r.ca, r.backup.Taken.Local().Format(time.DateTime))
+	question := "Restore it on " + cp.Seed.Name() + "?"
+	if r.restored {
+		fmt.Fprintf(confirmer.Out, "An interrupted run has restored it on %s. Changes since then stay.\n", cp.Seed.Name())
+		question = "Finish that restore?"
 	}
-	var problems []error
+	fmt.Fprintf(confirmer.Out, "The control plane at %s will serve this data.\n", cp.File.LoadBalancer.Address)
+	return confirmer.Confirm(ctx, question, "rerun with --yes")
+}
+
+// check returns the reasons why the backup can't be restored on these hosts. It also chooses the first controller, and
+// prepares its configuration and k0s version.
+func (r *restoration) check(ctx context.Context, op *operation.Operation) []error {
+	cp := op.ControlPlane
+	if problems := append(cp.Problems(), op.LoadBalancer.Problems()...); len(problems) > 0 {
+		return problems
+	}
 	for _, m := range cp.Controllers {
-		role, err := m.K0s.RecoveryRole(ctx)
-		switch {
-		case err != nil:
-			problems = append(problems, m.At(err))
-		case role == roleRestoring, role == r.roleRestored():
-			r.restored = role != roleRestoring
+		if r.continues(m) {
+			r.restored = true
 			cp.SetSeed(m)
-		case m.EtcdData && m.CA != ca:
-			problems = append(problems, m.At(fmt.Errorf("it has data of another control plane: run `k0s stop` and `k0s reset` on it")))
-		case m.EtcdData && !cp.Seed.Running(): // otherwise, nothing is restored, and the host may be joining
-			problems = append(problems, m.At(fmt.Errorf("it has data of this control plane, which may be more recent than the backup: run %s "+
-				"without --from-backup, or run `k0s stop` and `k0s reset` on the host", commandName)))
 		}
 	}
-	object, err := config.ParseObject(r.backup.Config)
-	if err != nil {
-		return append(problems, fmt.Errorf("%s: reading its k0s.yaml: %w", r.path, err))
+	problems := op.CheckHosts()
+	for _, m := range cp.Controllers {
+		if err := r.checkData(m, cp.Seed); err != nil {
+			problems = append(problems, m.At(err))
+		}
 	}
-	r.config, _ = cp.WithAddresses(object, cp.Seed)
-	var found []error
-	r.release, found = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, cp.File.Cluster.K0s, cp.Version())
-	return append(problems, found...)
+	if len(problems) > 0 {
+		return problems
+	}
+	r.config, _ = cp.WithAddresses(r.former, cp.Seed)
+	cp.Seed.New = !cp.Seed.Installed() // an interrupted run may have only restored the CA
+	r.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine},
+		cp.File.Cluster.K0s, cp.Version())
+	return append(problems, r.checkGone(ctx, op)...)
 }
 
-// restoreSteps returns the steps in the order in which they run. ha-init then adds everything else.
+// resumeWithin is how long a rerun continues a restore after k0s has started. Later, the cluster is probably in use, and
+// the user expects the backup's data.
+const resumeWithin = time.Hour
+
+// continues reports whether the host's data comes from an interrupted restore of this backup.
+func (r *restoration) continues(m *controlplane.Controller) bool {
+	return m.Note != nil && m.EtcdData && m.CA == r.ca && bytes.Equal(m.Note.Backup, r.backup.Snapshot.SHA256) &&
+		(m.Note.Unchanged || r.now.Sub(m.Note.Began).Abs() < resumeWithin)
+}
+
+// checkData returns an error if the restore would replace data on a host, or leave the host with other data.
+func (r *restoration) checkData(m, seed *controlplane.Controller) error {
+	reset := fmt.Sprintf("copy %s/etcd/member to a safe place, and run `k0s stop; k0s reset` on it", m.Entry.DataDirOrDefault())
+	switch {
+	case m.BelongsToCluster() && m.CA != r.ca, m.EtcdData && m.CA != r.ca:
+		return errors.New("it has data of another cluster than the backup: correct the cluster file, or " + reset)
+	case r.restored && (m == seed || seed.Starts()): // the others may be joining
+		return nil
+	case m.Note != nil && m.Note.Backup != nil && m.EtcdData:
+		return errors.New("it has data from an earlier restore: to finish that one, run `kubectl ha-init -f FILE`. Otherwise, " + reset)
+	case m.Starts() || m.Facts.Services[k0s.WorkerService] == "active":
+		return errors.New("k0s is running, and a backup can only be restored on hosts without data: " + reset)
+	case m.EtcdData:
+		return fmt.Errorf("it has data of this control plane, which may be more recent than the backup: run %s without "+
+			"--from-backup, or %s", commandName, reset)
+	}
+	return nil
+}
+
+// restoreSteps returns the steps in the order in which they run.
 func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 	cp, s := op.ControlPlane, op.Settings
 	first := []*machine.Machine{cp.Seed.Machine}
@@ -122,46 +180,20 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		machine.RunHooks(`Run "before" hooks`, s, first, "before"),
 		machine.InstallK0s("Install the k0s binary", s, r.release),
 		restoreBackup("Restore the backup", cp, r),
+		installService("Install the k0s service", cp, r),
 		controlplane.Start("Start k0s", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
+		checkRestored("Check the restored data", cp, r),
+		deleteSyncer("Delete the former syncer", cp, r),
 		deleteObjects("Delete the objects of former controllers", cp),
-		finish("Mark the recovery as complete", cp),
 	}
 }
 
-// restoreBackup restores the backup on the first controller, and installs the k0s service.
-func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
-	return step.Step{
-		ID:    "restore-backup",
-		Title: title,
-		Skip:  r.skipIfRestored,
-		Detail: func(ctx context.Context) ([]string, error) {
-			return cp.Seed.DetailConfig(ctx, r.config, "restore "+r.path+", write k0s.yaml, install k0s")
-		},
-		Run: func(ctx context.Context) error {
-			m := cp.Seed
-			text, err := r.config.YAML()
-			if err != nil {
-				return err
-			}
-			file, err := os.Open(r.path)
-			if err != nil {
-				return err
-			}
-			defer file.Close()
-			cp.Report.Host(m.Name()).Update("restoring the backup")
-			if err := m.K0s.MarkRecovery(ctx, roleRestoring); err != nil {
-				return m.At(err)
-			}
-			if err := m.K0s.Restore(ctx, file, text); err != nil {
-				return m.At(err)
-			}
-			if err := cp.InstallRestored(ctx, m, r.config); err != nil {
-				return err
-			}
-			return m.At(m.K0s.MarkRecovery(ctx, r.roleRestored()))
-		},
+func (r *restoration) skipIfRestored(context.Context) (string, error) {
+	if r.restored {
+		return "already done", nil
 	}
+	return "", nil
 }
 
 // checkEmpty fails if another run has set up the controller while the user read the question.
@@ -172,15 +204,99 @@ func checkEmpty(title string, m *controlplane.Controller, r *restoration) step.S
 		ReadOnly: true,
 		Skip:     r.skipIfRestored,
 		Run: func(ctx context.Context) error {
-			role, err := m.K0s.RecoveryRole(ctx)
-			if err != nil || role == roleRestoring {
-				return m.At(err)
-			}
 			data, err := m.K0s.HasEtcdData(ctx)
 			if data {
 				return cli.Refuse("%w", &kube.OutdatedError{})
 			}
 			return m.At(err)
+		},
+	}
+}
+
+// restoreBackup restores the backup on the first controller.
+func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+	m := cp.Seed
+	return step.Step{
+		ID:    "restore-backup",
+		Title: title,
+		Skip:  r.skipIfRestored,
+		Detail: func(ctx context.Context) ([]string, error) {
+			defer m.MarkRestored(r.ca, r.config) // for the later steps of the dry run
+			return m.DetailConfig(ctx, r.config, "restore "+r.path+", write k0s.yaml")
+		},
+		Run: func(ctx context.Context) error {
+			text, err := r.config.YAML()
+			if err != nil {
+				return err
+			}
+			file, err := os.Open(r.path)
+			if err != nil {
+				return err
+			}
+			defer file.Close()
+			cp.Report.Host(m.Name()).Update("restoring the backup")
+			note := k0s.Note{Cluster: r.ca, Began: r.now, Backup: r.backup.Snapshot.SHA256}
+			return m.At(m.K0s.Restore(ctx, file, text, note))
+		},
+	}
+}
+
+// installService comes after the data, because k0s would otherwise create an empty cluster if the host reboots.
+func installService(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+	m := cp.Seed
+	return step.Step{
+		ID:    "install-service",
+		Title: title,
+		Skip: func(context.Context) (string, error) {
+			if r.restored && m.Starts() {
+				return "already running", nil
+			}
+			return "", nil
+		},
+		Run: func(ctx context.Context) error {
+			m.MarkRestored(r.ca, r.config)
+			return m.At(cp.InstallRestored(ctx, m))
+		},
+	}
+}
+
+// checkRestored fails unless the first controller serves the backup's cluster.
+func checkRestored(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+	m := cp.Seed
+	return step.Step{ID: "check-restored", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
+		state, _, err := cp.Ask(ctx, []*controlplane.Controller{m})
+		if err != nil {
+			return err
+		}
+		served, err := r.servedBy(ctx, m.Conn, cp.APIServerAt(m.Address))
+		if err != nil {
+			return m.At(err)
+		}
+		if !served || !state.Views[m.MemberID()].Status.Restored() {
+			return m.At(errors.New("k0s runs with other data than the backup's: run `k0s stop; k0s reset` on it, and try again"))
+		}
+		return nil
+	}}
+}
+
+// deleteSyncer deletes the backup's syncer if the control plane has another address now. With its SSH key, it would point
+// the former load balancers at this cluster. If the cluster file asks for a syncer, ha-init installs a new one.
+func deleteSyncer(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+	return step.Step{
+		ID:    "delete-syncer",
+		Title: title,
+		Skip: func(context.Context) (string, error) {
+			if config.SameAddress(r.address(), cp.File.LoadBalancer.Address) {
+				return "the load balancer stays the same", nil
+			}
+			return "", nil
+		},
+		Run: func(ctx context.Context) error {
+			k, err := cp.API(ctx)
+			if err != nil {
+				return err
+			}
+			return k.DeleteSyncer(ctx, manifests.Secret)
 		},
 	}
 }

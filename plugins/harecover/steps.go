@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -35,9 +35,10 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		deleteObjects("Delete the objects of the other controllers", cp),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
-		finish("Mark the survivor as recovered", cp, r.others...),
+		keepData("Keep the other controllers' etcd data", s, r),
 		reset("Reset the other controllers", s, r),
 		operation.Verify("verify", "Verify the control plane", s, r.checkAPI(op)),
+		finish("Mark the survivor as recovered", r),
 	}
 }
 
@@ -65,30 +66,34 @@ func (r *recovery) unlessFormed(s step.Step) step.Step {
 	})
 }
 
-// recheck refuses to continue if etcd works again. While the user read the questions, the network or another run may have repaired it.
+// recheck refuses to continue if the survivor is no longer the right one. While the user read the questions, the network or
+// another run may have repaired etcd.
 func recheck(title string, cp *controlplane.ControlPlane, r *recovery) step.Step {
 	return step.Step{ID: "check-recovery", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
-		d, err := diagnose(ctx, cp, append([]*controlplane.Controller{r.survivor}, r.others...), time.Now())
-		if err == nil && d.working() {
-			err = cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run `kubectl ha-status`")
+		hosts := append([]*controlplane.Controller{r.survivor}, r.others...)
+		d, err := diagnose(ctx, cp, hosts, time.Now())
+		if err != nil {
+			return err
 		}
-		return err
+		if d.working() {
+			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run `kubectl ha-status`")
+		}
+		if i, err := d.survivor(""); err != nil || i != 0 || d.candidates[0].formed() != r.formed {
+			return cli.Refuse("%w", &kube.OutdatedError{})
+		}
+		r.notes = map[*controlplane.Controller]k0s.Note{}
+		for i, c := range d.candidates {
+			r.notes[hosts[i]] = k0s.Note{
+				Cluster: r.survivor.CA, Began: r.began, Member: c.member(), Index: c.index(), Members: r.members,
+				Survivor: d.candidates[0].member(), Isolated: c.isolated(),
+			}
+		}
+		return nil
 	}}
 }
 
 // stopAll stops k0s on all reachable controllers. The others stay stopped even if they're restarted.
 func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
-	stop := func(ctx context.Context, m *controlplane.Controller, role string) error {
-		if err := m.K0s.MarkRecovery(ctx, role); err != nil {
-			return m.At(err)
-		}
-		if err := m.K0s.Halt(ctx); err != nil {
-			return m.At(err)
-		}
-		m.MarkStopped()
-		s.Report.Host(m.Name()).Done("stopped")
-		return nil
-	}
 	return r.unlessFormed(step.Step{
 		ID:    "stop-all",
 		Title: title,
@@ -100,17 +105,17 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
-			// If this run is interrupted, the next one has to choose the same survivor, although nothing responds any longer.
-			if err := r.survivor.K0s.MarkRecovery(ctx, roleSurvivor+" "+r.copy); err != nil {
-				return r.survivor.At(err)
-			}
-			hosts := append(r.stale(), r.survivor)
-			return machine.Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-				if m == r.survivor {
-					return stop(ctx, m, roleSurvivor+" "+r.copy)
+			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+				if !m.Installed() {
+					return m.K0s.WriteNote(ctx, r.notes[m])
 				}
-				if err := stop(ctx, m, roleExcluded); err != nil {
+				if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
 					return err
+				}
+				m.MarkStopped()
+				s.Report.Host(m.Name()).Done("stopped")
+				if m == r.survivor { // an earlier recovery may have disabled it
+					return m.Conn.Service(k0s.ControllerService).Enable(ctx)
 				}
 				return m.Conn.Service(k0s.ControllerService).Disable(ctx)
 			})
@@ -121,7 +126,7 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			}
 			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 				service := m.Conn.Service(k0s.ControllerService)
-				return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.MarkRecovery(ctx, ""))
+				return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
 			})
 		},
 	})
@@ -150,11 +155,12 @@ func route(title string, lb *loadbalancer.LoadBalancer, r *recovery) step.Step {
 
 // copyData copies the survivor's data, and keeps the copy.
 func copyData(title string, r *recovery) step.Step {
+	to := k0s.KeptDataPath(r.began)
 	return r.unlessFormed(step.Step{
 		ID:     "copy-data",
 		Title:  title,
-		Detail: func(context.Context) ([]string, error) { return []string{r.survivor.Name() + ": " + r.copy}, nil },
-		Run:    func(ctx context.Context) error { return r.survivor.At(r.survivor.K0s.CopyEtcdData(ctx, r.copy)) },
+		Detail: func(context.Context) ([]string, error) { return []string{r.survivor.Name() + ": " + to}, nil },
+		Run:    func(ctx context.Context) error { return r.survivor.At(r.survivor.K0s.CopyEtcdData(ctx, to)) },
 	})
 }
 
@@ -168,19 +174,21 @@ func isolate(title string, cp *controlplane.ControlPlane, r *recovery) step.Step
 		},
 		Run: func(ctx context.Context) error {
 			r.formed = true
-			return runIsolated(ctx, cp, r.survivor)
+			note := r.notes[r.survivor]
+			note.Isolated = true
+			return runIsolated(ctx, cp, r.survivor, note)
 		},
 	})
 }
 
 // runIsolated runs the host's etcd until it's the only member.
-func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
+func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller, note k0s.Note) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	untilDone, done := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		_, err := m.Conn.Output(ctx, m.K0s.IsolateEtcd(m.Name()), untilDone)
+		err := m.K0s.IsolateEtcd(ctx, m.Name(), note, untilDone)
 		cancel(errors.New("etcd has stopped"))
 		ended <- err
 	}()
@@ -236,26 +244,52 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 	}
 }
 
+// keepData moves the etcd data of the other controllers to a place that `k0s reset` leaves alone.
+func keepData(title string, s *machine.Settings, r *recovery) step.Step {
+	withData := func() []*controlplane.Controller {
+		return slices.DeleteFunc(r.stale(), func(m *controlplane.Controller) bool { return !m.EtcdData })
+	}
+	to := k0s.KeptDataPath(time.Now()) // an interrupted run's folder may have other data
+	return step.Step{
+		ID:    "keep-data",
+		Title: title,
+		Skip:  step.SkipIfNone(withData, "they have none"),
+		Detail: func(context.Context) ([]string, error) {
+			var lines []string
+			for _, m := range withData() {
+				lines = append(lines, m.Name()+": move it to "+to)
+			}
+			return lines, nil
+		},
+		Run: func(ctx context.Context) error {
+			return machine.Each(ctx, withData(), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+				if m.Installed() { // someone may have started it again
+					if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
+						return err
+					}
+				}
+				return m.K0s.MoveEtcdData(ctx, to)
+			})
+		},
+	}
+}
+
 // reset deletes the data of the former control plane. The hosts join the same cluster again, so they keep their network plugin, which the
 // user may have installed by hand. `k0s reset` deletes the configuration of k0s's own plugins (k0s v1.36.3, pkg/cleanup).
 func reset(title string, s *machine.Settings, r *recovery) step.Step {
 	return machine.Reset(title, s, controlplane.Machines(r.stale()), k0s.CNIDirs()...)
 }
 
-// finish replaces the mark that makes the next run repeat these steps. If controllers are joining, the next run only continues with that.
-// Excluded controllers keep their mark until they're reset.
-func finish(title string, cp *controlplane.ControlPlane, joining ...*controlplane.Controller) step.Step {
-	role := ""
-	if len(joining) > 0 {
-		role = roleAwaiting + strings.Join(sshAddresses(joining), " ")
-	}
-	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error { return markAll(ctx, cp, role) }}
-}
-
-func markAll(ctx context.Context, cp *controlplane.ControlPlane, role string) error {
-	return machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-		return m.K0s.MarkRecovery(ctx, role)
-	})
+// finish replaces the note that makes the next run repeat these steps. If controllers are joining, the next run only
+// continues with that.
+func finish(title string, r *recovery) step.Step {
+	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error {
+		m := r.survivor
+		if len(r.others) == 0 {
+			return m.At(m.K0s.DeleteNote(ctx))
+		}
+		return m.At(m.K0s.WriteNote(ctx, k0s.Note{Cluster: m.CA, Began: r.began, Joining: sshAddresses(r.others)}))
+	}}
 }
 
 func sshAddresses(controllers []*controlplane.Controller) []string {

@@ -92,7 +92,8 @@ func checkFields(changes []config.Change) error {
 
 func checkUpgrade(u *drift.Update, to k0s.Version) error {
 	from, err := k0s.ParseVersion(u.Service.Version)
-	if err != nil || u.Service.Interrupted && to.Before(from) { // the user can take back an upgrade that hasn't finished on this host
+	// The user can take back an upgrade that hasn't finished on this host.
+	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.FormerVersion) {
 		return err
 	}
 	return k0s.CheckUpgrade(from, to)

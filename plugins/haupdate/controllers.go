@@ -2,6 +2,7 @@ package haupdate
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -121,14 +122,35 @@ func reviveAPI(ctx context.Context, cp *controlplane.ControlPlane) error {
 		if err != nil || !service.Interrupted {
 			return err
 		}
-		cp.Report.Info("the API is down after an interrupted update: restoring the former settings of " + m.Name())
-		if err := m.K0s.RestoreFormer(ctx, m.ServiceName()); err != nil {
-			return err
-		}
-		if err := cp.Restart(ctx, m); err != nil {
+		if err := revive(ctx, cp, m); err != nil {
 			return err
 		}
 		m.Facts.K0sVersion = m.Status().Version
 		return m.ReadConfig(ctx)
 	})
+}
+
+// revive starts a controller with its former settings. If it has to keep the new k0s, which doesn't work with them, it tries
+// those in the cluster file. The user may have corrected them.
+func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
+	cp.Report.Info("the API is down after an interrupted update: restoring the former settings of " + m.Name())
+	if err := m.Stop(ctx); err != nil { // otherwise, a new etcd could upgrade its data while the old binary returns
+		return err
+	}
+	upgraded, err := m.K0s.RestoreFormer(ctx, m.ServiceName())
+	if err != nil {
+		return err
+	}
+	if err = cp.Restart(ctx, m); err == nil || !upgraded || ctx.Err() != nil {
+		return err
+	}
+	cp.Report.Info(fmt.Sprintf("%v: trying the settings in the cluster file", err))
+	desired := cp.DesiredConfig(m)
+	if err := checkFields(desired.Changes(m.Config, nil)); err != nil {
+		return err
+	}
+	if err := m.K0s.Reinstall(ctx, m.Installation("", cp.InstallFlags(m)...)); err != nil {
+		return err
+	}
+	return cp.Reconfigure(ctx, m, desired)
 }

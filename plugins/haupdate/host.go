@@ -98,7 +98,7 @@ func (a *attempt) apply(ctx context.Context) error {
 		return err
 	}
 	a.line.Update("restoring its former settings")
-	failed := a.K0s.RestoreFormer(ctx, a.ServiceName())
+	upgraded, failed := a.K0s.RestoreFormer(ctx, a.ServiceName())
 	if failed == nil && (restarted || a.Service.Interrupted) { // otherwise, k0s still runs with them
 		a.line.Update("restarting with its former settings")
 		failed = a.restart(ctx, a.node.Name != "")
@@ -107,6 +107,10 @@ func (a *attempt) apply(ctx context.Context) error {
 		return fmt.Errorf("%w\nGoing back to the former settings failed, too: %w", err, failed)
 	}
 	a.unfinished = false
+	if upgraded {
+		return fmt.Errorf("%w\n%s uses its former settings again, but keeps the new k0s, because the old etcd can no longer "+
+			"read the data. Keep the new version in the cluster file", err, a.Name())
+	}
 	return fmt.Errorf("%w\n%s uses its former settings again", err, a.Name())
 }
 

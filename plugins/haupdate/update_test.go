@@ -26,18 +26,23 @@ func newWorker(name string) *drift.Update {
 }
 
 func TestCheckChanges(t *testing.T) {
+	goBack := func(to, former string) func(*drift.Update) {
+		return func(u *drift.Update) { u.Upgrade, u.Service.Interrupted, u.Service.FormerVersion = to, true, former }
+	}
 	for name, c := range map[string]struct {
 		change  func(*drift.Update)
 		refused string
 	}{
-		"next minor version":    {func(u *drift.Update) { u.Upgrade = "v1.36.3+k0s.2" }, ""},
-		"skipped minor version": {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, "v1.36"},
-		"downgrade":             {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
-		"upgrade taken back":    {func(u *drift.Update) { u.Upgrade, u.Service.Interrupted = "v1.35.5+k0s.0", true }, ""},
-		"pod network":           {func(u *drift.Update) { u.Fields = []config.Change{{Path: "spec.network.podCIDR"}} }, "podCIDR"},
-		"kubelet's directory":   {func(u *drift.Update) { u.Install.KubeletRootDir = "/data" }, "kubeletRootDir"},
-		"name of the Node":      {func(u *drift.Update) { u.Entry.Hostname = "other" }, "renamed"},
-		"role":                  {func(u *drift.Update) { u.Service.Args = []string{"--enable-worker=true"} }, "role"},
+		"next minor version":      {func(u *drift.Update) { u.Upgrade = "v1.36.3+k0s.2" }, ""},
+		"skipped minor version":   {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, "v1.36"},
+		"downgrade":               {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
+		"upgrade taken back":      {goBack("v1.35.5+k0s.0", "v1.35.5+k0s.0"), ""},
+		"back to another version": {goBack("v1.35.4+k0s.0", "v1.35.5+k0s.0"), "downgrade"},
+		"etcd can't go back":      {goBack("v1.35.5+k0s.0", ""), "downgrade"},
+		"pod network":             {func(u *drift.Update) { u.Fields = []config.Change{{Path: "spec.network.podCIDR"}} }, "podCIDR"},
+		"kubelet's directory":     {func(u *drift.Update) { u.Install.KubeletRootDir = "/data" }, "kubeletRootDir"},
+		"name of the Node":        {func(u *drift.Update) { u.Entry.Hostname = "other" }, "renamed"},
+		"role":                    {func(u *drift.Update) { u.Service.Args = []string{"--enable-worker=true"} }, "role"},
 	} {
 		u := newWorker("w1")
 		c.change(u)

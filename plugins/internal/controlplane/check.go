@@ -27,16 +27,9 @@ func (cp *ControlPlane) CheckK0s() []error {
 		switch {
 		case m.Running() && m.Status().SingleNode:
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
-		case m.Running() && !strings.HasPrefix(m.Status().Role, "controller"):
-			problem(m, "k0s runs as %s, not as a controller: reset it, or correct the host's role", m.Status().Role)
-		case m.Facts.Services[k0s.WorkerService] == "active":
-			problem(m, "k0s runs as a worker, not as a controller: reset it, or correct the host's role")
-		case m.CA != "" && cp.Seed.CA != m.CA:
-			problem(m, "it belongs to a different cluster than %s: run `k0s reset` on the host that should join the other one",
-				cp.Seed.Conn.Name())
-		case m.Running() && m.CA == "":
-			problem(m, "k0s is running, but its data isn't in %s: change dataDir%s", m.Entry.DataDirOrDefault(),
-				ToValue(m.Status().Vars.DataDir))
+		case m.checkRole() != nil: // CheckHosts has reported it
+		case m.Note != nil && m.Note.Isolated && m.Note.Unchanged:
+			problem(m, "an interrupted recovery has made it the only member of its etcd: run `kubectl ha-recover -f FILE`")
 		case m.Running() && m.Status().Vars.StartupConfigPath != "" && m.Status().Vars.StartupConfigPath != k0s.ConfigPath:
 			problem(m, "k0s uses the configuration file %s: move it to %s, where k0s's commands look for it, and reinstall the "+
 				"service", m.Status().Vars.StartupConfigPath, k0s.ConfigPath)
@@ -50,7 +43,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 	if cp.Existed() {
 		problems = append(problems, cp.checkRunningConfig()...)
 	}
-	return problems
+	return append(problems, cp.CheckHosts(cp.File.LoadBalancer)...)
 }
 
 // ToValue returns the end of a message that suggests the running k0s's value, or an empty string if it's unknown.

@@ -106,12 +106,6 @@ func (cp *ControlPlane) checkRunningConfig() []error {
 	if lb.CPLB {
 		problems = append(problems, cp.checkCPLB()...)
 	}
-	// With k0s's own load balancing, it can be a DNS name.
-	if external := running.ExternalAddress(); external != "" && !lb.Internal() && !config.SameAddress(external, lb.Address) && !lb.HasHost(external) &&
-		!cp.HasAddress(external) {
-		problem("externalAddress is %s, but the load balancer's address is %s: correct one of them. To change the address, list "+
-			"the load balancer with the old one as a host", external, lb.Address)
-	}
 	ports := lb.Ports
 	for _, port := range []struct {
 		field         string
@@ -137,13 +131,17 @@ func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile st
 	return m.InstallService(ctx, tokenFile, cp.InstallFlags(m)...)
 }
 
-// InstallRestored installs the k0s service on a host with restored data of a control plane. Then the host counts as an existing member.
-func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller, object config.Object) error {
-	m.Config, m.EtcdData = object, true
-	if err := m.readCA(ctx); err != nil {
+// MarkRestored makes a host count as an existing member of the cluster with this CA fingerprint and k0s.yaml.
+func (m *Controller) MarkRestored(ca string, object config.Object) {
+	m.CA, m.Config, m.EtcdData = ca, object, true
+}
+
+// InstallRestored installs the k0s service on a host with restored data of a control plane.
+func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller) error {
+	if err := cp.install(ctx, m, ""); err != nil {
 		return err
 	}
-	return cp.install(ctx, m, "")
+	return m.K0s.OwnEtcdData(ctx)
 }
 
 // DetailConfig describes what happens on the host, and shows how its k0s.yaml changes.

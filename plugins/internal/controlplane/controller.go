@@ -25,6 +25,7 @@ type Controller struct {
 	Config   config.Object // its k0s.yaml; nil if there is none
 	EtcdData bool          // it has an etcd database
 	Voter    bool          // it's a voting member of etcd
+	Note     *k0s.Note     // from an interrupted recovery or restore; nil if there's none
 
 	wanted   config.K0s    // from the cluster file
 	apiReady bool          // its API server is ready, although the host is unreachable
@@ -50,7 +51,20 @@ func (m *Controller) inspectK0s(ctx context.Context) error {
 	if m.Facts.K0sVersion != "" && m.Active() {
 		m.askStatus(ctx)
 	}
-	return askAll(ctx, m.ReadConfig, m.readCA, m.readAddress, m.findEtcdData)
+	return askAll(ctx, m.ReadConfig, m.readAddress, m.findEtcdData, func(ctx context.Context) error {
+		if err := m.readCA(ctx); err != nil {
+			return err
+		}
+		return m.ReadNote(ctx)
+	})
+}
+
+// ReadNote reads the note of an interrupted recovery or restore into m.Note.
+func (m *Controller) ReadNote(ctx context.Context) (err error) {
+	if m.BelongsToCluster() {
+		m.Note, err = m.K0s.Note(ctx, m.CA)
+	}
+	return err
 }
 
 // identify finds out which cluster the host belongs to, its address there, and its configuration.

@@ -257,13 +257,6 @@ func TestCheckK0s(t *testing.T) {
 			func(w *machinetest.World) { w.ControlPlane(seed); w.Hosts[seed].Answer = status(`{"Role":"worker"}`) },
 			[]string{"k0s runs as worker, not as a controller"},
 		},
-		"members of two clusters": {
-			func(w *machinetest.World) {
-				w.ControlPlane(seed, other)
-				w.Hosts[other].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA
-			},
-			[]string{"root@10.10.1.2:22: it belongs to a different cluster than root@10.10.0.2:22"},
-		},
 		"leftover data": {
 			func(w *machinetest.World) { w.Hosts[other].Files["/var/lib/k0s/etcd/member/snap/db"] = "" },
 			[]string{"root@10.10.1.2:22: found data of a former etcd member in /var/lib/k0s"},

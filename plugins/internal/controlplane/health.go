@@ -62,21 +62,6 @@ func (m *Controller) health(ctx context.Context, ifReady func(*kube.Cluster)) he
 	return s
 }
 
-// ExcludeOthers excludes controllers that belong to another cluster than most of them, and returns them.
-func (cp *ControlPlane) ExcludeOthers() []*Controller {
-	count, own := map[string]int{}, ""
-	for _, m := range cp.Controllers {
-		if count[m.CA]++; m.CA != "" && count[m.CA] > count[own] {
-			own = m.CA
-		}
-	}
-	others := slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool { return m.CA == "" || m.CA == own })
-	for _, m := range others {
-		cp.Exclude(m.Entry)
-	}
-	return others
-}
-
 // Membership compares the hosts in the file with etcd's members. The hosts in others belong to another cluster.
 func (cp *ControlPlane) Membership(ctx context.Context, s etcd.State, others []*Controller) health.Membership {
 	membership := health.Membership{New: len(cp.Unreachable) == 0 && !slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return m.BelongsToCluster() })}

@@ -239,9 +239,9 @@ func TestAbandon(t *testing.T) {
 		did     string
 		removed string
 	}{
-		"not a member":    {nil, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", ""},
-		"learner":         {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", "1 removes idle 2"},
-		"unstarted voter": {[]etcd.Member{etcdtest.Member(2, "", "10.10.1.2")}, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset", "1 removes idle 2"},
+		"not a member":    {nil, "stop k0scontroller\nrun /usr/local/bin/k0s reset", ""},
+		"learner":         {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, "stop k0scontroller\nrun /usr/local/bin/k0s reset", "1 removes idle 2"},
+		"unstarted voter": {[]etcd.Member{etcdtest.Member(2, "", "10.10.1.2")}, "stop k0scontroller\nrun /usr/local/bin/k0s reset", "1 removes idle 2"},
 		"voter stays":     {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -431,7 +431,7 @@ func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
 	if _, err := c.prepareJoin(t.Context(), c.Controllers[1:2]); err != nil {
 		t.Fatal(err)
 	}
-	if got := h.Did(); !strings.Contains(got, "stop k0scontroller\nrun mkdir -p -m 0700 /run/kubectl-ha && flock /run/kubectl-ha/reset.lock /usr/local/bin/k0s reset\nrun mkdir -p /etc/k0s\nwrite /etc/k0s/kubectl-ha.token\n") {
+	if got := h.Did(); !strings.Contains(got, "stop k0scontroller\nrun /usr/local/bin/k0s reset\nrun mkdir -p /etc/k0s\nwrite /etc/k0s/kubectl-ha.token\n") {
 		t.Errorf("did:\n%s", got)
 	}
 }

@@ -2,6 +2,7 @@ package controlplane
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -95,6 +96,8 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		}
 		if cp.inspectHost(ctx, m, connect, (*Controller).inspectK0s); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)
+		} else if cp.isForeign(m) { // another network can use the same addresses
+			m.Inspected, m.Problem = false, m.At(errors.New("it belongs to another cluster: add the member's host to the file"))
 		}
 		return nil
 	})

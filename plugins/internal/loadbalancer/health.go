@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -89,4 +90,22 @@ func (lb *LoadBalancer) certificateEnd(ctx context.Context, h *HAProxyMachine) t
 		return time.Time{}
 	}
 	return now.Add(left)
+}
+
+// BackendAddresses returns the addresses of the controllers in an HAProxy's configuration file.
+func (lb *LoadBalancer) BackendAddresses(ctx context.Context, h *HAProxyMachine) ([]netip.Addr, error) {
+	if !h.installed() {
+		return nil, nil
+	}
+	current, err := lb.client(h, true).Current(ctx)
+	if err != nil {
+		return nil, h.At(err)
+	}
+	var addresses []netip.Addr
+	for _, slot := range current.Slots {
+		if slot.Address.IsValid() {
+			addresses = append(addresses, slot.Address)
+		}
+	}
+	return addresses, nil
 }

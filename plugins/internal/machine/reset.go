@@ -6,12 +6,24 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// CleanCommand does the same as Reset. Users run it on hosts that were unreachable.
-const CleanCommand = "k0s stop; k0s reset; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.*"
+// CleanCommand returns a command that does the same as Reset, and removes the scheduled backups, which contain the CA's
+// keys. Users run it on hosts that were unreachable. The entry is nil for a host that isn't in the cluster file.
+func CleanCommand(entry *config.HostEntry) string {
+	reset := []string{"k0s", "reset"}
+	if entry != nil && entry.DataDirOrDefault() != k0s.DefaultDataDir {
+		reset = append(reset, "--data-dir", entry.DataDir)
+	}
+	if entry != nil && entry.KubeletRootDir != "" {
+		reset = append(reset, "--kubelet-root-dir", entry.KubeletRootDir)
+	}
+	return "k0s stop; " + shell.Join(reset) + "; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.* " + k0s.BackupDir
+}
 
 // Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths in keep.
 func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Step {

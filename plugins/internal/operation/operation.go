@@ -102,6 +102,9 @@ func (op *Operation) Inspect(ctx context.Context) error {
 		return ctx.Err()
 	}
 	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
+	if err := op.ControlPlane.CheckCluster(); err != nil {
+		return err
+	}
 	if op.ControlPlane.Disables(controlplane.Konnectivity) {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
 	}

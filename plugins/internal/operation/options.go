@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -42,6 +43,8 @@ type Options struct {
 	Discovery *DiscoveryFlags
 
 	Cluster *config.File // set by Complete
+	// Ignored is the load balancer that Complete leaves out for ControllersOnly. Its address is empty if the file has none.
+	Ignored *config.LoadBalancer
 
 	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
 	discovery controlplane.Discovery // only used without a cluster file
@@ -134,6 +137,10 @@ func (o *Options) completeControllers() (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	o.Ignored = cmp.Or(o.Cluster.LoadBalancer, new(config.LoadBalancer))
+	if o.Ignored.Address == "" {
+		o.Ignored.Address = o.Cluster.Cluster.K0s.Config.ExternalAddress()
 	}
 	o.Cluster.LoadBalancer = new(config.LoadBalancer)
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"net/netip"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -126,8 +127,14 @@ func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (s
 		file, _, _ := strings.Cut(paths, " ")
 		return strings.TrimSuffix(file, ";"), nil
 	}
+	if match := resetScript.FindStringSubmatch(command); match != nil {
+		command = match[1]
+	}
 	return "", h.Log("run %s", command)
 }
+
+// resetScript matches the script around `k0s reset`. The log only has that command.
+var resetScript = regexp.MustCompile(`(?m)^set -- (\S+ reset.*)$`)
 
 // Has reports whether the file exists.
 func (h *Conn) Has(path string) bool {

@@ -1,0 +1,120 @@
+package k0s
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+)
+
+// Note tells the next run how far an interrupted recovery or restore has come. It's stored inside etcd's data, so it
+// disappears with that data. The host may have been repaired since, so compare the note with the host before you use it.
+type Note struct {
+	Cluster string    `json:"cluster"` // fingerprint of the cluster's CA
+	Began   time.Time `json:"began"`   // when the first run began
+
+	// Backup is the checksum of the snapshot that a restore has created the data from. The other fields are for a recovery.
+	Backup []byte `json:"backup,omitempty"`
+
+	Member   uint64        `json:"member,omitempty"`   // ID of the host's member; 0 if its etcd didn't respond
+	Index    uint64        `json:"index,omitempty"`    // its last committed log entry before k0s was stopped
+	Members  []etcd.Member `json:"members,omitempty"`  // before the recovery
+	Survivor uint64        `json:"survivor,omitempty"` // ID of the member that becomes the only one
+	Isolated bool          `json:"isolated,omitempty"` // etcd may have removed the other members from this data
+	Joining  []string      `json:"joining,omitempty"`  // SSH addresses of the controllers that still have to join
+
+	// Unchanged is set if etcd hasn't written to its data since the command that left the note.
+	Unchanged bool `json:"-"`
+}
+
+// noteName is in a folder whose other files etcd ignores.
+const noteName = "kubectl-ha.note"
+
+// memberDir returns the folder with all data of the etcd member. The folder above it can be a link or a mount point.
+func (n *Instance) memberDir() string { return path.Join(n.dataDir(), "etcd", "member") }
+
+// lockData waits for other commands that work on the data in $member. They continue if their SSH connection is lost.
+// The stamp changes whenever etcd writes.
+const lockData = `mkdir -p -m 0700 /run/kubectl-ha && exec 9>/run/kubectl-ha/data.lock || exit 1
+timeout 600 flock 9 || { echo "another command is still working on etcd's data" >&2; exit 1; }
+stamp() { (cd "$member" && stat -c '%n %s %y' wal/*.wal snap/db 2>/dev/null | sha256sum); }
+`
+
+// noteWork writes $note before the rest of the script, and again with a stamp when the script and process $pid have ended.
+const noteWork = `write() {
+	[ -d "$member" ] || return 0
+	file=$member/` + noteName + `
+	rm -f "$file.part" && (set -C && printf '%s\n%s\n' "$note" "$1" >"$file.part") && sync "$file.part" &&
+		mv -fT "$file.part" "$file"
+}
+write '' || exit 1
+trap 'code=$?; [ -z "$pid" ] || wait "$pid"; write "$(stamp 2>/dev/null)" && exit $code; exit 1' EXIT
+trap 'exit 1' HUP INT TERM PIPE
+pid=
+`
+
+// withData runs a script that has etcd's data to itself. The variable member is the folder with that data.
+func (n *Instance) withData(ctx context.Context, script shell.Command, stdin io.Reader) (string, error) {
+	return n.Conn.Output(ctx, shell.Format("%s%s", shell.Script(lockData), script).With("member", n.memberDir()), stdin)
+}
+
+// withNote is like withData, and leaves a note about the data as the script has left it.
+func (n *Instance) withNote(ctx context.Context, note Note, script shell.Command, stdin io.Reader) error {
+	_, err := n.withData(ctx, shell.Format("%s%s", note.script(), script), stdin)
+	return err
+}
+
+// script returns noteWork for this note.
+func (note Note) script() shell.Command {
+	text, _ := json.Marshal(note) //nolint:errchkjson // it only fails for years after 9999
+	return shell.Script(noteWork).With("note", string(text))
+}
+
+// WriteNote replaces the host's note. Without etcd data, it does nothing.
+func (n *Instance) WriteNote(ctx context.Context, note Note) error {
+	if err := n.withNote(ctx, note, shell.Script(":"), nil); err != nil {
+		return fmt.Errorf("saving the progress of the recovery: %w", err)
+	}
+	return nil
+}
+
+// printNote prints the note, and a second line if its stamp is still right.
+const printNote = `file=$member/` + noteName + `
+[ -f "$file" ] && [ ! -L "$file" ] || exit 0
+head -n 1 "$file"
+[ "$(sed -n 2p "$file")" != "$(stamp)" ] || echo unchanged`
+
+// Note returns the host's note, or nil if it has no valid one for the cluster with this CA fingerprint. If an
+// interrupted command is still stopping or isolating etcd, Note waits for it.
+func (n *Instance) Note(ctx context.Context, cluster string) (*Note, error) {
+	_, err := n.Conn.ReadFile(ctx, path.Join(n.memberDir(), noteName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	out, err := n.withData(ctx, shell.Script(printNote), nil)
+	if err != nil {
+		return nil, fmt.Errorf("looking for an interrupted recovery: %w", err)
+	}
+	text, state, _ := strings.Cut(out, "\n")
+	note := &Note{Unchanged: strings.TrimSpace(state) == "unchanged"}
+	if valid := json.Unmarshal([]byte(text), note) == nil; !valid || note.Cluster != cluster {
+		return nil, nil
+	}
+	return note, nil
+}
+
+// DeleteNote deletes the host's note, if it has one.
+func (n *Instance) DeleteNote(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, shell.Exec("rm", "-f", path.Join(n.memberDir(), noteName)), nil); err != nil {
+		return fmt.Errorf("deleting the note of a recovery: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,104 @@
+package k0s
+
+import (
+	"os"
+	"path"
+	"strings"
+	"testing"
+	"time"
+)
+
+const (
+	etcdDir  = DefaultDataDir + "/etcd"
+	database = etcdDir + "/member/snap/db"
+	wal      = etcdDir + "/member/wal/0.wal"
+)
+
+// newMember returns a host with etcd data.
+func newMember(t *testing.T, folders ...string) (*shellMachine, *Instance) {
+	t.Helper()
+	m := newShellMachine(t, append(folders, path.Dir(database), path.Dir(wal), "/run/systemd/system")...)
+	m.write(database, "data", 0o600)
+	m.write(wal, "log", 0o600)
+	return m, &Instance{Conn: m}
+}
+
+func (m *shellMachine) must(err error) {
+	m.t.Helper()
+	if err != nil {
+		m.t.Fatal(err)
+	}
+}
+
+// linkEtcd moves etcd's data to another disk.
+func (m *shellMachine) linkEtcd() {
+	m.must(os.Rename(m.root+etcdDir, m.root+"/disk"))
+	m.must(os.Symlink(m.root+"/disk", m.root+etcdDir))
+}
+
+func TestNoteOnlyCountsWhileItMatches(t *testing.T) {
+	for name, c := range map[string]struct {
+		since            func(*shellMachine)
+		cluster          string
+		found, unchanged bool
+	}{
+		"nothing has happened": {func(*shellMachine) {}, "ours", true, true},
+		"etcd has run":         {func(m *shellMachine) { m.must(os.Chtimes(m.root+wal, time.Time{}, time.Unix(1, 0))) }, "ours", true, false},
+		"reset":                {func(m *shellMachine) { m.must(os.RemoveAll(m.root + etcdDir)) }, "ours", false, false},
+		"another cluster":      {func(*shellMachine) {}, "theirs", false, false},
+	} {
+		m, n := newMember(t)
+		m.must(n.Halt(t.Context(), Note{Cluster: "ours", Index: 7}))
+		c.since(m)
+		note, err := n.Note(t.Context(), c.cluster)
+		if err != nil || (note != nil) != c.found || c.found && (note.Unchanged != c.unchanged || note.Index != 7) {
+			t.Errorf("%s: got %+v, %v", name, note, err)
+		}
+	}
+}
+
+func TestKeptDataIsNoLink(t *testing.T) {
+	m, n := newMember(t)
+	m.linkEtcd()
+	copied, moved := KeptDataPath(time.Unix(0, 0)), KeptDataPath(time.Unix(1, 0))
+	m.must(n.CopyEtcdData(t.Context(), copied))
+	m.write(database, "newer", 0o600)
+	m.must(n.MoveEtcdData(t.Context(), moved))
+	if len(m.contents(database, wal)) > 0 || m.read(copied+"/member/snap/db") != "data" || m.read(moved+"/member/snap/db") != "newer" {
+		t.Error("the data must be in both folders, and no longer in its old place")
+	}
+}
+
+func TestIsolatedEtcdNeedsCertificates(t *testing.T) {
+	m, n := newMember(t)
+	m.write(DefaultDataDir+"/bin/etcd", "#!/bin/sh\necho \"$@\" >"+m.root+wal+"\n", 0o755)
+	open, end, err := os.Pipe()
+	m.must(err)
+	defer end.Close()
+	m.must(n.IsolateEtcd(t.Context(), "cp1", Note{}, open))
+	if args := m.read(wal); strings.Contains(args, "http:") || strings.Count(args, "client-cert-auth") != 2 {
+		t.Errorf("got %s", args)
+	}
+	if note, err := n.Note(t.Context(), ""); err != nil || note == nil || !note.Unchanged {
+		t.Errorf("the note must match the data as etcd has left it: %+v, %v", note, err)
+	}
+}
+
+func TestResetKeepsTheLinkToEtcd(t *testing.T) {
+	m, n := newMember(t)
+	m.linkEtcd()
+	n.KubeletRootDir = "/data/kubelet"
+	m.write(DefaultBinary, "#!/bin/sh\n[ \"$*\" = 'reset --kubelet-root-dir /data/kubelet' ] && rm -r "+m.root+DefaultDataDir+"\n", 0o755)
+	m.must(n.Reset(t.Context()))
+	if target, err := os.Readlink(m.root + etcdDir); target != m.root+"/disk" || len(m.contents(database)) > 0 {
+		t.Errorf("the link must lead to an empty folder: %s, %v", target, err)
+	}
+}
+
+func TestFailedResetKeepsTheData(t *testing.T) {
+	m, n := newMember(t)
+	m.write(DefaultBinary, "#!/bin/sh\nexit 1\n", 0o755)
+	if err := n.Reset(t.Context()); err == nil || m.read(database) != "data" {
+		t.Errorf("got %v", err)
+	}
+}

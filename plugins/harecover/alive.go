@@ -1,0 +1,81 @@
+package harecover
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"k8s.io/client-go/util/cert"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// checkGone returns an error for each way in which the restore would take over from a control plane that still runs:
+// through its address, its load balancers or its workers. A restore beside it, with its own address, is fine.
+func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []error {
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	var checks []func(context.Context) error
+	isGone := func(from machine.Conn, address, fix string) {
+		checks = append(checks, func(ctx context.Context) error {
+			if alive, _ := r.servedBy(ctx, from, address); alive { // an error is the normal case
+				return fmt.Errorf("the backup's control plane still runs at %s: power off its controllers. To rehearse a "+
+					"restore, %s", address, fix)
+			}
+			return nil
+		})
+	}
+	for _, h := range lb.Hosts {
+		addresses, err := lb.BackendAddresses(ctx, h)
+		if err != nil {
+			return []error{err}
+		}
+		for _, address := range addresses {
+			if slices.Contains(cp.Addresses(), address) {
+				continue
+			}
+			checks = append(checks, func(ctx context.Context) error {
+				if !machine.CompletesHandshake(ctx, h.Conn, cp.APIServerAt(address)) {
+					return nil
+				}
+				return h.At(fmt.Errorf("it forwards to the controller %s, which still runs: power that one off. To rehearse a "+
+					"restore, use another load balancer", address))
+			})
+		}
+	}
+	if !r.restored || !cp.Seed.Starts() { // otherwise, the restored control plane responds
+		addresses := []string{lb.Config.Address, r.config.VirtualAddress()}
+		if config.SameAddress(r.address(), lb.Config.Address) {
+			addresses = append(addresses, r.former.PeerAddress()) // the load balancer may have failed
+		}
+		for _, address := range slices.DeleteFunc(addresses, func(a string) bool { return a == "" }) {
+			port := strconv.Itoa(lb.Config.Ports.KubeAPI)
+			isGone(cp.Seed.Conn, net.JoinHostPort(address, port), "give the control plane another address")
+		}
+		for _, m := range op.Workers {
+			if server, err := url.Parse(m.APIServer); err == nil && server.Host != "" {
+				isGone(m.Conn, server.Host, "remove its workers from the cluster file")
+			}
+		}
+	}
+	return machine.Problems(host.Each(ctx, checks, 0, func(ctx context.Context, check func(context.Context) error) error {
+		return check(ctx)
+	}))
+}
+
+// servedBy reports whether the server at an address has a certificate from the backup's CA, even an expired one.
+func (r *restoration) servedBy(ctx context.Context, from machine.Conn, address string) (bool, error) {
+	certificate, err := machine.ServingCertificate(ctx, from, address)
+	if err != nil {
+		return false, fmt.Errorf("connecting to %s: %w", address, err)
+	}
+	authorities, err := cert.ParseCertsPEM(r.backup.CA)
+	signed := func(ca *x509.Certificate) bool { return certificate.CheckSignatureFrom(ca) == nil }
+	return slices.ContainsFunc(authorities, signed), err
+}

@@ -1,0 +1,122 @@
+package controlplane
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// This file decides which cluster a controller belongs to, for all commands.
+
+// reference returns a controller of the cluster that most controllers belong to, or nil if none belongs to any.
+func (cp *ControlPlane) reference() *Controller {
+	var best *Controller
+	count := map[string]int{}
+	for _, m := range cp.Controllers {
+		if count[m.CA]++; m.BelongsToCluster() && (best == nil || count[m.CA] > count[best.CA]) {
+			best = m
+		}
+	}
+	return best
+}
+
+// isForeign reports whether a host belongs to another cluster than most controllers.
+func (cp *ControlPlane) isForeign(m *Controller) bool {
+	reference := cp.reference()
+	return m.BelongsToCluster() && reference != nil && m.CA != reference.CA
+}
+
+func (cp *ControlPlane) foreign() []*Controller {
+	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool { return !cp.isForeign(m) })
+}
+
+// ExcludeOthers excludes controllers that belong to another cluster than most of them, and returns them.
+func (cp *ControlPlane) ExcludeOthers() []*Controller {
+	others := cp.foreign()
+	for _, m := range others {
+		cp.Exclude(m.Entry)
+	}
+	return others
+}
+
+// CheckCluster returns a cli.RefusedError if the controllers belong to different clusters. It doesn't say which host is
+// the wrong one, because most of the right ones may be unreachable.
+func (cp *ControlPlane) CheckCluster() error {
+	var problems []error
+	for _, m := range cp.foreign() {
+		problems = append(problems, fmt.Errorf("%s: it belongs to a different cluster than %s: correct the cluster file",
+			m.Conn.Name(), cp.reference().Conn.Name()))
+	}
+	return cli.Preflight(problems)
+}
+
+// CheckHosts returns an error for each controller that runs another k0s than the cluster file describes. It finds a
+// foreign cluster even if no other controller is reachable, because that cluster has another address than lb.
+func (cp *ControlPlane) CheckHosts(lb *config.LoadBalancer) []error {
+	var problems []error
+	for _, m := range cp.Controllers {
+		if err := m.checkRole(); err != nil {
+			problems = append(problems, m.At(err))
+		}
+	}
+	if cp.Existed() {
+		problems = append(problems, machine.Problems(cp.Seed.At(cp.checkAddress(lb)))...)
+	}
+	return problems
+}
+
+// checkRole returns an error if the host runs a k0s whose cluster is unknown, because it isn't a controller with its data
+// in the expected place.
+func (m *Controller) checkRole() error {
+	switch {
+	case m.Running() && !strings.HasPrefix(m.Status().Role, "controller"):
+		return fmt.Errorf("k0s runs as %s, not as a controller: reset it, or correct the host's role", m.Status().Role)
+	case m.Facts.Services[k0s.WorkerService] == "active":
+		return errors.New("k0s runs as a worker, not as a controller: reset it, or correct the host's role")
+	case m.Running() && !m.BelongsToCluster():
+		return fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", m.Entry.DataDirOrDefault(),
+			ToValue(m.Status().Vars.DataDir))
+	}
+	return nil
+}
+
+// checkAddress returns an error if the seed's cluster has another address than the load balancer.
+func (cp *ControlPlane) checkAddress(lb *config.LoadBalancer) error {
+	external := cp.Seed.Config.ExternalAddress()
+	switch {
+	case lb.Address == "" || lb.Internal(): // with k0s's own load balancing, externalAddress can be a DNS name
+		return nil
+	case external == "" && len(cp.Controllers) == 1 && len(cp.Unreachable) > 0 && cp.Seed.Config != nil:
+		return fmt.Errorf("it doesn't use the load balancer %s, and no other controller is reachable, so it may belong to "+
+			"another cluster: correct its entry, or use a cluster file with only this host", lb.Address)
+	case external == "" || config.SameAddress(external, lb.Address) || lb.HasHost(external) || cp.HasAddress(external):
+		return nil
+	}
+	return fmt.Errorf("%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to another cluster: "+
+		"correct one of them. To change the address, list the load balancer with the old one as a host",
+		k0s.ConfigPath, external, lb.Address)
+}
+
+// EndRecovery deletes the notes of a recovery or restore. Call it once all controllers work, because then there's nothing
+// left to continue. It also lets k0s start at boot again. Errors are only warnings, because such notes are void.
+func (cp *ControlPlane) EndRecovery(ctx context.Context) {
+	err := machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+		if m.Note == nil {
+			return nil
+		}
+		if err := m.Conn.Service(k0s.ControllerService).Enable(ctx); err != nil {
+			return err
+		}
+		return m.K0s.DeleteNote(ctx)
+	})
+	if err != nil {
+		cp.Report.Warn(fmt.Sprintf("%v: run `kubectl ha-init -f FILE`", err))
+	}
+}

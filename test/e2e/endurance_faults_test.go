@@ -35,6 +35,8 @@ var faults = []fault{
 	{name: "killed", disturb: killed(1)},
 	{name: "killed twice", disturb: killed(2)},
 	{name: "killed five times", disturb: killed(5)},
+	{name: "killed, then started by hand", disturb: byHand((*round).startHosts)},
+	{name: "killed, then reset by hand", disturb: byHand((*round).resetHosts)},
 	{name: twoCommands, disturb: (*round).race},
 	{name: "power loss", on: anyHost, begin: (*lab.Host).Kill, end: (*lab.Host).Start},
 	{name: "freeze", on: anyHost, begin: (*lab.Host).Freeze, end: (*lab.Host).Thaw},

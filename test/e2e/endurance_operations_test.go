@@ -29,6 +29,8 @@ type command struct {
 	args             []string
 	takes            time.Duration // usually
 	joining, leaving []string
+	survivors        []string  // of a recovery
+	reset            func()    // resets hosts by hand after the command was killed; nil if the cluster needs them all
 	stops            int       // how many voters it stops at a time
 	outages          []outage  // that the preparation has caused
 	downSince        time.Time // when the API stopped working, if the command has to repair it
@@ -42,9 +44,16 @@ var operations = []operation{
 	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 8 * time.Second})},
 	{name: "ha-join", from: 3, to: 4, prepare: func(r *round) command {
 		joiner := r.spare()
-		return command{plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner}}
+		return command{
+			plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner},
+			reset: func() { r.resetJoiner(joiner) },
+		}
 	}},
-	{name: "ha-eject", from: 4, to: 5, prepare: func(r *round) command { return ejecting(pick(r.random, r.members)) }},
+	{name: "ha-eject", from: 4, to: 5, prepare: func(r *round) command {
+		c := ejecting(pick(r.random, r.members))
+		c.reset = func() { r.resetByHand(c.leaving[0]) }
+		return c
+	}},
 	{name: "ha-eject --replace-with", from: 3, to: 4, prepare: func(r *round) command { return r.replacing(pick(r.random, r.members)) }},
 	{name: "replace a dead controller", from: 3, to: 4, notWith: hostFaults, prepare: func(r *round) command {
 		dead := pick(r.random, r.members)
@@ -79,6 +88,7 @@ var operations = []operation{
 		first := pick(r.random, r.members)
 		return r.recovering(first, pick(r.random, without(r.members, first)))
 	}},
+	{name: "abandon a recovery", from: 3, to: 5, notWith: hostFaults, prepare: (*round).abandoningRecovery},
 	{name: "ha-recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
 		return hostFaults(f) || f.name == twoCommands // ha-init would create a new cluster on the empty hosts
 	}},
@@ -88,6 +98,8 @@ var operations = []operation{
 		return command{plugin: pick(r.random, []string{haInit, haJoin}), takes: 45 * time.Second, joining: joiners}
 	}},
 }
+
+const fromBackup = "--from-backup=backup.tar.gz"
 
 var backingUp = command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 6 * time.Second}
 
@@ -146,6 +158,7 @@ func (r *round) recovering(survivors ...string) command {
 	return command{
 		plugin: haRecover, args: []string{"--yes", "--powered-off=" + strings.Join(lost, ",")},
 		takes: time.Duration(len(survivors)) * 25 * time.Second, leaving: lost, downSince: start, then: func() { r.changeEntries(lost, nil) },
+		survivors: survivors, reset: func() { r.resetExcluded(survivors) },
 	}
 }
 
@@ -159,8 +172,14 @@ func (r *round) restoring() command {
 	r.written.keep(saved.Has)
 	r.changeEntries(without(r.members, hosts...), without(hosts, r.members...))
 	return command{
-		plugin: haRecover, args: []string{"--yes", "--from-backup=backup.tar.gz"}, takes: time.Minute,
+		plugin: haRecover, args: []string{"--yes", fromBackup}, takes: time.Minute,
 		leaving: r.members, joining: hosts, downSince: start,
+		reset: func() {
+			for _, name := range hosts {
+				r.resetByHand(name)
+			}
+			r.written.keep(saved.Has)
+		},
 	}
 }
 

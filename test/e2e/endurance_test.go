@@ -19,6 +19,7 @@ import (
 var (
 	seed     = flag.Uint64("seed", 0, "seed of the endurance test; 0 chooses one")
 	duration = flag.Duration("duration", time.Hour, "how long the endurance test starts new rounds")
+	onlyWith = flag.String("fault", "", "only use faults whose name contains this text")
 )
 
 var (
@@ -63,7 +64,7 @@ func TestEndurance(t *testing.T) {
 func choose(random *rand.Rand, controllers int) (operation, fault) {
 	for {
 		op, f := pick(random, operations), pick(random, faults)
-		if op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f)) {
+		if op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f)) && strings.Contains(f.name, *onlyWith) {
 			return op, f
 		}
 	}
@@ -79,6 +80,7 @@ type round struct {
 	members []string // the controllers before the operation
 	broken  []string // the hosts that it has broken
 	rivals  []result // of the commands that ran beside the operation
+	outages []outage // that repairs by hand have caused
 	role    func(names ...string) []member
 	written *ledger
 }
@@ -93,8 +95,11 @@ func (r *round) play(op operation, f fault) []string {
 	seen := observation{members: append(without(r.members, c.leaving...), c.joining...), outages: c.outages}
 	if f.on == nil {
 		seen.runs = f.disturb(r, c)
+		seen.outages = append(seen.outages, r.outages...)
 	} else {
-		seen.runs, seen.outages = r.breakHost(f, c)
+		var outages []outage
+		seen.runs, outages = r.breakHost(f, c)
+		seen.outages = append(seen.outages, outages...)
 	}
 	if !slices.ContainsFunc(seen.runs, completed) {
 		seen.runs = append(seen.runs, r.execute(r.t.Context(), c))

@@ -89,7 +89,7 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		leader := s.etcdList(0).leader()
 		lost := s.loseQuorum(trio, leader)
-		s.killedEverywhere(haRecover, []string{"reset"}, "--yes", "--powered-off="+strings.Join(lost, ","))
+		s.killedEverywhere(haRecover, []string{"keep-data", "reset"}, "--yes", "--powered-off="+strings.Join(lost, ","))
 		s.checkServers(loadBalancer, leader)
 		s.replace(lost...)
 		s.haJoin(0)
@@ -113,7 +113,7 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		survivor := s.etcdList(0).follower()
 		s.loseQuorum(trio, survivor)
-		s.sh(survivor, "k0s stop; truncate -s 5000 /var/lib/k0s/etcd/member/snap/db; systemctl start --no-block k0scontroller")
+		s.damageEtcd(survivor)
 		s.says(s.recover(3, "--yes"), "etcd doesn't start on "+survivor, "--from-backup")
 	})
 }

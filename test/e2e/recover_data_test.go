@@ -1,0 +1,236 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+// Commands that give etcd a disk of its own. k0s has to be stopped.
+const (
+	linkEtcd  = `mkdir -p /srv /var/lib/k0s/etcd && mv /var/lib/k0s/etcd /srv/etcd && ln -s /srv/etcd /var/lib/k0s/etcd`
+	mountEtcd = `mkdir -p /srv /var/lib/k0s/etcd && mv /var/lib/k0s/etcd /srv/etcd && mkdir /var/lib/k0s/etcd /srv/etcd/lost+found &&
+		mount --bind /srv/etcd /var/lib/k0s/etcd`
+)
+
+// stopNow stops k0s without waiting for an API server that has no etcd.
+const stopNow = `systemctl stop --no-block k0scontroller 2>/dev/null
+	while systemctl show -p ActiveState k0scontroller | grep -qE '=(active|deactivating)'; do pkill -KILL -x 'etcd|kube-apiserver'; sleep 0.2; done; `
+
+// TestRecoverFaultsRepairedByHand interrupts recoveries, and repairs the hosts by hand. Later recoveries must not rely on what
+// the earlier ones have left. Each subtest continues with the control plane of the one before.
+func TestRecoverFaultsRepairedByHand(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "guide")
+	s.write(clusterFile{members: controller(guide...)})
+	s.mustInit()
+	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
+	_ = t.Run("the former survivor has older data", func(t *testing.T) {
+		s := s.in(t)
+		s.loseQuorum(guide, cp1)
+		s.killedAt("stop-all: stopped", haRecover, "--yes", "--powered-off="+cp2+","+cp3)
+		s.must(s.host(cp2).Start(t.Context()))
+		s.must(s.host(cp3).Start(t.Context()))
+		s.sh(cp1, "k0s start")
+		s.eventually("all members are healthy", s.membersAreWell)
+		s.says(s.recover(0, "--yes"), "nothing to recover")
+
+		s.sh(cp1, "k0s stop")
+		s.createObject("newer")
+		keys := s.objectKeys(cp2)
+		s.must(s.host(cp3).Kill(t.Context()))
+		s.says(s.recover(3, "--yes", "--powered-off="+cp3), "k0s is stopped on "+cp1)
+		s.sh(cp1, "k0s start")
+		s.eventually("etcd has its quorum again", s.writes)
+		s.checkObjects(cp2, keys)
+	}) && t.Run("an excluded host was reset and joined again", func(t *testing.T) {
+		s := s.in(t)
+		s.damageEtcd(cp2)
+		s.killedAt("keep-data", haRecover, "--yes")
+		s.sh(cp2, "k0s reset")
+		s.write(clusterFile{members: controller(cp1, cp2)})
+		s.haJoin(0)
+		s.recoverFrom(cp2, s.loseQuorum(guide[:2], cp2))
+	}) && t.Run("etcd has its own disk", func(t *testing.T) {
+		s := s.in(t)
+		s.replace(cp1)
+		s.sh(cp1, mountEtcd)
+		s.sh(cp2, "k0s stop && "+linkEtcd+" && k0s start")
+		s.haJoin(0)
+		s.createObject("kept")
+		s.damageEtcd(cp1)
+		keys := s.objectKeys(cp2)
+		r := s.recover(0, "--yes")
+		s.checkObjects(cp1, keys)
+		for _, name := range guide[:2] {
+			s.checkKept(r, name, "kept")
+			s.sh(name, "test /srv/etcd/member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && ! ls /srv/etcd/member/*.note")
+		}
+	})
+}
+
+// damageEtcd keeps a controller's etcd from starting, while k0s runs.
+func (s *site) damageEtcd(name string) {
+	s.sh(name, stopNow+"truncate -s 5000 /var/lib/k0s/etcd/member/snap/db; systemctl start --no-block k0scontroller")
+}
+
+// createObject creates a ConfigMap that objectKeys lists.
+func (s *site) createObject(name string) {
+	s.t.Helper()
+	s.eventually("the API accepts "+name, func(ctx context.Context) error {
+		object := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{GenerateName: writtenPrefix + name}}
+		_, err := s.api().Client.CoreV1().ConfigMaps(metav1.NamespaceDefault).Create(ctx, object, metav1.CreateOptions{})
+		return err
+	})
+}
+
+// checkKept checks that ha-recover has named a real copy of a host's etcd data, with an object from createObject.
+func (s *site) checkKept(r result, name, object string) {
+	s.t.Helper()
+	folder := s.sh(name, "ls -d /var/lib/kubectl-ha/etcd-* | tail -n 1")
+	s.says(r, "on "+name+": rm -r", folder)
+	s.sh(name, "cd "+folder+" && ! test member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && grep -qa "+writtenPrefix+object+" member/wal/*.wal")
+}
+
+// TestRestoreFaults restores a backup where it must not, and on hosts that were changed by hand.
+func TestRestoreFaults(t *testing.T) {
+	t.Parallel()
+	production, spare := guide[0], "cp4"
+	s := newSite(t, production, spare, loadBalancer, secondBalancer)
+	ours := clusterFile{members: controller(production)}
+	other := clusterFile{members: controller(spare), balancers: []string{secondBalancer}}
+	s.write(ours)
+	s.mustInit()
+	s.createObject("saved")
+	keys := s.objectKeys(production)
+	s.backup(0, "-o", "backup.tar.gz")
+	restore := []string{"--yes", "--from-backup=backup.tar.gz"}
+
+	t.Run("the cluster still runs", func(t *testing.T) {
+		s := s.in(t)
+		before := s.fingerprint()
+		s.says(s.recover(3, restore...), "k0s is running")
+		s.write(clusterFile{members: controller(spare)})
+		s.says(s.recover(3, restore...), "still runs")
+		s.sh(loadBalancer, "systemctl stop haproxy")
+		s.says(s.recover(3, restore...), "still runs")
+		s.sh(loadBalancer, "systemctl start haproxy")
+		if host, _, _ := strings.Cut(before, loadBalancer+"\n"); !strings.HasPrefix(s.fingerprint(), host) {
+			t.Error("a controller has changed")
+		}
+	})
+	t.Run("a rehearsal is interrupted, and its host is reset", func(t *testing.T) {
+		s := s.in(t)
+		s.write(other)
+		s.says(s.recover(0, "--dry-run", restore[1]), "Restore the backup", "Configure the load balancer")
+		s.sh(spare, linkEtcd)
+		s.killedAt("await-api", haRecover, restore...)
+		s.sh(spare, "k0s stop; k0s reset && rm -r /srv/etcd && "+mountEtcd)
+		s.killedEverywhere(haRecover, restoreIdle, restore...)
+		s.checkObjects(spare, keys)
+		s.sh(spare, "test -e /srv/etcd/member/snap/db")
+		s.awaitServers(production)
+		s.says(s.recover(3, restore...), "k0s is running")
+	})
+	t.Run("etcd is a link", func(t *testing.T) {
+		s := s.in(t)
+		s.sh(spare, "k0s stop; k0s reset && rm -r /srv/etcd && "+linkEtcd)
+		s.recover(0, restore...)
+		s.checkObjects(spare, keys)
+		s.sh(spare, "test -e /srv/etcd/member/snap/db")
+	})
+	t.Run("a controller of another cluster", func(t *testing.T) {
+		s := s.in(t)
+		s.sh(spare, "k0s stop; k0s reset")
+		s.mustInit("--write-kubeconfig=")
+		s.write(clusterFile{members: controller(spare, production)})
+		for _, reason := range []string{"different cluster", "another cluster"} {
+			s.says(s.backup(3, "-o", "foreign.tar.gz"), reason)
+			s.says(s.recover(3, "--yes"), reason)
+			_ = s.host(production).Kill(t.Context()) // it fails the second time
+		}
+	})
+}
+
+// restoreIdle are the steps of a restore that have nothing to do on one controller, or that finish while the next run starts.
+var restoreIdle = []string{
+	"prepare", "hooks-before", "hooks-after", "await-api", "allow-haproxy", "install-syncer-helper", "retire-load-balancers", "assign-address",
+	"add-external-address", "repair-kubernetes-default", "join", "add-to-load-balancer", "set-keepalive", "join-workers",
+	"clear-tokens", "repoint-workers", "write-kubeconfig", "install-syncer", "await-workers",
+}
+
+// newerEtcd returns a k0s whose etcd has a newer minor version than that of the k0s under test.
+func newerEtcd(t *testing.T) string {
+	t.Helper()
+	path := os.Getenv("K0S_NEWER_ETCD")
+	if path == "" {
+		t.Skip("K0S_NEWER_ETCD isn't set")
+	}
+	return path
+}
+
+// TestUpdateFaultsNewerEtcd upgrades a single controller with a wrong setting. Its old etcd can't read the data afterwards.
+func TestUpdateFaultsNewerEtcd(t *testing.T) {
+	newer, name := newerEtcd(t), guide[0]
+	s := newSite(t, name, loadBalancer)
+	s.write(clusterFile{members: controller(name)})
+	s.mustInit()
+	s.createObject("before")
+	keys := s.objectKeys(name)
+
+	const wrong = "scheduler: {extraArgs: {config: /missing.yaml}}\n        telemetry:"
+	s.editFile(k0sExecutable, newer)
+	s.editFile("telemetry:", wrong)
+	s.says(s.update(1), "/missing.yaml", "keeps the new k0s")
+	s.eventually("the API works", s.writes)
+	s.editFile(wrong, "telemetry:")
+	s.update(0)
+
+	s.sh(name, "mkdir /etc/k0s/kubectl-ha.former")
+	s.editFile(newer, k0sExecutable)
+	s.says(s.update(1), "can't downgrade")
+	s.checkObjects(name, keys)
+}
+
+// TestUpdateFaultsNewerEtcdOnThree does the same on the first and on the last of three controllers. Then it recovers and restores
+// the control plane with the new etcd.
+func TestUpdateFaultsNewerEtcdOnThree(t *testing.T) {
+	newer := newerEtcd(t)
+	s := newSite(t, "guide")
+	s.write(clusterFile{members: controller(guide...)})
+	s.mustInit()
+	leader := s.etcdList(0).leader()
+	old := s.sh(leader, "k0s version")
+	upgrade := func(failing ...string) {
+		s.write(clusterFile{members: controller(guide...)})
+		for _, name := range failing {
+			entry := s.entry(controller(name)[0], true)
+			s.editFile(entry, strings.Replace(entry, `["`, `["--kube-controller-manager-extra-args=--kubeconfig=/missing", "`, 1))
+		}
+		s.editFile(k0sExecutable, newer)
+	}
+	upgrade(guide...)
+	s.update(1)
+	if slices.ContainsFunc(guide, func(name string) bool { return s.sh(name, "k0s version") != old }) {
+		t.Error("while other members have the old etcd, the binary has to go back, too")
+	}
+	upgrade(s.etcdList(0).leader())
+	s.says(s.update(1), "keeps the new k0s")
+	upgrade()
+	s.update(0)
+	s.status(0, "-f", "cluster.yaml", "--wait=1m")
+
+	s.recoverFrom(leader, s.loseQuorum(guide, leader))
+	keys := s.objectKeys(leader)
+	s.backup(0, "-o", "backup.tar.gz")
+	s.replace(guide...)
+	s.recover(0, "--yes", "--from-backup=backup.tar.gz")
+	s.checkObjects(leader, keys)
+}

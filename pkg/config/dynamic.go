@@ -14,6 +14,17 @@ func IsPerHost(path string) bool {
 	}, func(prefix string) bool { return strings.HasPrefix(path+".", prefix) })
 }
 
+// ClusterWide returns a copy without the values that aren't part of the ClusterConfig object, such as authPass.
+func (o Object) ClusterWide() Object {
+	kept, _ := mapLeaves("", map[string]any(o), func(l leaf, v any) any {
+		if IsPerHost(l.path) {
+			return nil
+		}
+		return v
+	}).(map[string]any)
+	return kept
+}
+
 // AppliedTo returns a ClusterConfig object with the cluster-wide settings in o, like `kubectl apply`. It removes the fields that are in the
 // previously applied configuration, but not in o. All others stay, such as k0s's defaults and those from `k0s config edit`.
 func (o Object) AppliedTo(live, previous Object) Object {

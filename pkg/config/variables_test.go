@@ -114,6 +114,25 @@ func TestShowFlag(t *testing.T) {
 	}
 }
 
+func TestShowHostFlags(t *testing.T) {
+	got := ShowHostFlags(strings.Fields("--debug --labels=a=hunter2 --cri-socket hunter2 --profile small"))
+	if got != "--debug --labels=a=*** --cri-socket *** --profile small" {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestClusterWideSettingsHaveNoSecretsOfHosts(t *testing.T) {
+	o := mustParseWithSecrets(t, fileWithSecrets).Cluster.K0s.Config
+	o.parent("spec", "telemetry", "enabled")["enabled"] = false
+	text, err := o.ClusterWide().YAML()
+	if err == nil {
+		o, err = ParseObject(text)
+	}
+	if err != nil || o.get("spec", "telemetry", "enabled") != false || strings.Contains(string(text), "hunter2") {
+		t.Errorf("got %s, %v", text, err)
+	}
+}
+
 func TestChecksums(t *testing.T) {
 	sum := strings.Repeat("Ab", 32)
 	file := fileWithSecrets + "---\napiVersion: kubectl-ha.io/v1alpha1\nkind: K0sChecksums\n" +

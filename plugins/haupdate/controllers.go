@@ -26,7 +26,7 @@ func updateClusterConfig(title string, cp *controlplane.ControlPlane, d drift.Dy
 			if err != nil {
 				return err
 			}
-			applied, err := cp.DesiredConfig(cp.Seed).YAML()
+			applied, err := cp.DesiredConfig(cp.Seed).ClusterWide().YAML()
 			if err != nil {
 				return err
 			}

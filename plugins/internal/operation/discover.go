@@ -125,7 +125,7 @@ func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 		if len(flags) > 0 {
 			h.InstallFlags = flags
 			op.Settings.Report.Warn(fmt.Sprintf("%s will use the same k0s flags as %s: %s", h.Conn, seed.Name(),
-				strings.Join(flags, " ")))
+				config.ShowHostFlags(flags)))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -68,13 +69,21 @@ func (o *Options) Reporter(mode report.Mode) *report.Reporter {
 func (o *Options) Connector(reporter *report.Reporter) *host.Connector {
 	connector := &host.Connector{Timeout: o.ConnectTimeout}
 	if o.Verbose {
-		connector.Trace = func(host, command string) { reporter.Info(host + ": " + config.WithoutSecretWords(command)) }
+		connector.Trace = func(host, command string) { reporter.Info(host + ": " + traced(command)) }
 	}
 	if o.Discovery != nil {
 		connector.SSHConfig = o.Discovery.SSHConfig
 	}
 	o.Confirmer().Attend(connector, reporter.Prompt)
 	return connector
+}
+
+// installFlags matches the flags of `k0s install`. They can come from variables or from another host.
+var installFlags = regexp.MustCompile(`( install (?:controller|worker)) .*`)
+
+// traced returns a command for --verbose.
+func traced(command string) string {
+	return config.WithoutSecretWords(installFlags.ReplaceAllString(command, "$1 ..."))
 }
 
 // Confirmer returns a confirmer for questions to the user.

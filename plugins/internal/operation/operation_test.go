@@ -261,3 +261,9 @@ func TestVerifyOnlyShowsTheCheckThatFailed(t *testing.T) {
 		t.Errorf("got %v after:\n%s", err, w.Said())
 	}
 }
+
+func TestVerboseOutputHidesInstallFlags(t *testing.T) {
+	if got := traced("/usr/bin/k0s install worker --labels=a=hunter2 --force"); got != "/usr/bin/k0s install worker ..." {
+		t.Errorf("got %s", got)
+	}
+}

@@ -15,6 +15,7 @@ import (
 // a variable in them isn't secret. Every other variable is.
 var publicFields = regexp.MustCompile(`^(apiVersion|kind|metadata\.name|spec\.(` +
 	`address|configPath|stats\.listen|(k0s\.)?version|(k0s\.config\.spec\.)?api\.(externalAddress|sans)|` +
+	`(k0s\.config\.spec\.)?network\.controlPlaneLoadBalancing\.keepalived\.vrrpInstances\.virtualIPs|` +
 	`hosts\.(role|privateAddress|hostname|dataDir|k0sBinaryPath|` +
 	`(ssh|openSSH)(\.bastion)*\.(address|user|port|keyPath))))$`)
 

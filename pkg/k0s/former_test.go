@@ -115,12 +115,10 @@ func TestFormerSettingsFollowNoLinksOfOtherUsers(t *testing.T) {
 	m.write(file, "the user's", 0o644)
 	m.write(secret, "secret", 0o600)
 	n := &Instance{Conn: m}
-	err := errors.Join(os.Chmod(m.root+"/etc/shared", 0o777), n.KeepFormer(t.Context(), ControllerService, file),
-		n.RestoreFormer(t.Context(), ControllerService), os.Remove(m.root+file), os.Symlink(m.root+secret, m.root+file))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.RestoreFormer(t.Context(), ControllerService); err == nil || m.read(secret) != "secret" {
+	m.must(errors.Join(os.Chmod(m.root+"/etc/shared", 0o777), n.KeepFormer(t.Context(), ControllerService, file)))
+	_, err := n.RestoreFormer(t.Context(), ControllerService)
+	m.must(errors.Join(err, os.Remove(m.root+file), os.Symlink(m.root+secret, m.root+file)))
+	if _, err := n.RestoreFormer(t.Context(), ControllerService); err == nil || m.read(secret) != "secret" {
 		t.Errorf("RestoreFormer wrote through the link: %v", err)
 	}
 	if err := n.DropFormer(t.Context()); err != nil {

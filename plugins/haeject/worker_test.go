@@ -50,7 +50,9 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 			const entry = "    - {role: worker, ssh: {address: " + second + "}}\n"
 			file := strings.Replace(machinetest.ClusterFile, "  k0s:", entry+"  k0s:", 1)
 			w.world = newWorldOf(t, file, func(inner *world) {
-				inner.Hosts["10.10.0.2"].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
+				for _, h := range inner.File.Cluster.Controllers() {
+					inner.Hosts[h.Address()].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
+				}
 				if !c.fileless {
 					entries = inner.File.Cluster.Workers()
 				}

@@ -59,7 +59,8 @@ func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config
 		sans = append(sans, former) // clients may still use it
 	}
 	for _, h := range lb.Hosts {
-		if h.PrivateAddress != "" && !slices.Contains(sans, h.PrivateAddress) {
+		// The ConfigMap kubectl-ha must not add addresses to a certificate. The seed's configuration already has them.
+		if h.PrivateAddress != "" && cp.Discovery == nil && !slices.Contains(sans, h.PrivateAddress) {
 			sans = append(sans, h.PrivateAddress)
 		}
 	}

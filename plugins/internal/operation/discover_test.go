@@ -53,7 +53,7 @@ spec:
 const oneBalancer = `---
 apiVersion: kubectl-ha.io/v1alpha1
 kind: LoadBalancer
-spec: {address: 192.0.2.66, hosts: [{ssh: {address: 10.10.4.10}}]}
+spec: {address: 192.0.2.66, hosts: [{ssh: {address: 10.10.4.10}, privateAddress: 192.0.2.67}]}
 `
 
 func TestConfigMapCannotLeadToAnotherHost(t *testing.T) {
@@ -89,6 +89,10 @@ func TestSettingsComeFromTheControllers(t *testing.T) {
 		for _, m := range op.ControlPlane.Controllers {
 			if m.K0s.DataDir != "/data" || m.Entry.Role != config.RoleControllerWorker || !m.Entry.NoTaints {
 				t.Errorf("%s: got %+v", m.Name(), m.Entry)
+			}
+			object, _ := op.ControlPlane.WithAddresses(op.ControlPlane.Seed.Config, m)
+			if sans := strings.Join(object.SANs(), " "); strings.Contains(sans, "192.0.2.") {
+				t.Errorf("%s: got the SANs %s", m.Name(), sans)
 			}
 		}
 	}

@@ -35,7 +35,10 @@ func TestAttacksFromWorkers(t *testing.T) {
 			`hooks: {upgrade: {before: ["echo ${VALUE} >&2; false"]}}`)
 		s.editFile(`-checks"`, `-checks", "--labels=a=${VALUE}"`)
 		s.editFile("api: {", "api: {extraArgs: {event-ttl: 2h, oidc-client-id: ${VALUE}}, ")
-		s.sh(guide[0], `umask 077; echo hunter3 hunter4 >/etc/private; cp /etc/k0s/k0s.yaml /root/k0s.yaml
+		for _, name := range []string{guide[0], attacker} {
+			s.sh(name, "umask 077; echo hunter3 hunter4 >/etc/private")
+		}
+		s.sh(guide[0], `cp /etc/k0s/k0s.yaml /root/k0s.yaml
 sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {oidc-username-claim: hunter5}/' /etc/k0s/k0s.yaml`)
 		defer s.sh(guide[0], "cp /root/k0s.yaml /etc/k0s/k0s.yaml")
 		s.says(s.update(0, "--dry-run"), "+ spec.api.extraArgs.event-ttl: 2h", "oidc-client-id: ${VALUE}",

@@ -23,6 +23,7 @@ func TestAttacksFromObjects(t *testing.T) {
 	}
 	file.members[0].more = []string{"dataDir: " + dataDir}
 	s.write(file)
+	s.sh(first, "mkdir -p /var/lib/k0s/images "+dataDir+" && cp -r /var/lib/k0s/images "+dataDir) // for the pods
 	s.mustInit()
 	note, err := s.api().Note(t.Context())
 	s.must(err)
@@ -83,9 +84,9 @@ func TestAttacksFromObjects(t *testing.T) {
 	})
 	run("a Node copies another one", func(s *site) {
 		s.sh(evil, "systemctl stop k0sworker")
-		s.sh(evil, kubelet+"patch node "+evil+` --subresource=status --type=merge -p '{"status": {"addresses": `+
-			`[{"type": "InternalIP", "address": "`+address(victim)+`"}], `+
-			`"nodeInfo": {"machineID": "`+s.sh(victim, "cat /etc/machine-id")+`"}}}'`)
+		id := func(name string) string { return s.sh(name, "cat /etc/machine-id") }
+		s.sh(evil, kubelet+"get node "+evil+" -o json | sed 's/"+address(evil)+"/"+address(victim)+"/; s/"+id(evil)+"/"+
+			id(victim)+"/' | "+kubelet+"replace --raw /api/v1/nodes/"+evil+"/status -f -")
 		s.byKubeconfig(haEject, 0, evil, "--yes", "--skip-drain", "--allow-unreachable")
 		s.sh(victim, "systemctl is-active k0sworker && test -e /var/lib/k0s/kubelet.conf")
 		if _, err := s.api().Node(s.t.Context(), victim); err != nil {
@@ -93,8 +94,10 @@ func TestAttacksFromObjects(t *testing.T) {
 		}
 	})
 	run("dataDir and statistics page", func(s *site) {
+		s.keepPodNetwork(victim)
 		s.byKubeconfig(haEject, 0, victim, "--yes", "--skip-drain")
 		s.checkClean(victim)
+		s.restorePodNetwork(victim)
 		forge(s, "    - role: controller\n", "    - role: controller\n      dataDir: /srv/stolen\n",
 			"  drainTimeout:", "  stats: {listen: ':9000'}\n  drainTimeout:")
 		s.byKubeconfig(haJoin, 0, "root@"+address(victim))

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"path"
 	"slices"
 	"strings"
@@ -58,7 +59,7 @@ func readBackup(from io.Reader) (b Backup, err error) {
 	if err != nil {
 		return b, err
 	}
-	archive := tar.NewReader(unzipped)
+	archive, seen := tar.NewReader(unzipped), map[string]bool{}
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -67,10 +68,13 @@ func readBackup(from io.Reader) (b Backup, err error) {
 		if err != nil {
 			return b, err
 		}
+		name := path.Clean(header.Name)
+		if err := checkEntry(name, header, seen); err != nil {
+			return b, fmt.Errorf("%q %w, so k0s didn't create this archive: use another backup", header.Name, err)
+		}
 		if header.Typeflag != tar.TypeReg || header.Size == 0 {
 			continue // an empty file counts as missing
 		}
-		name := path.Clean(header.Name)
 		if err := b.add(name, header, archive); err != nil {
 			return b, fmt.Errorf("%s: %w", name, err)
 		}
@@ -84,6 +88,22 @@ func readBackup(from io.Reader) (b Backup, err error) {
 		return b, fmt.Errorf("it's incomplete, because these files are missing: %s", strings.Join(missing, ", "))
 	}
 	return b, nil
+}
+
+// checkEntry refuses entries with which k0s could restore other files than those that were verified.
+func checkEntry(name string, header *tar.Header, seen map[string]bool) error {
+	switch {
+	case !fs.ValidPath(name):
+		return errors.New("is outside of the archive")
+	case header.Typeflag == tar.TypeDir:
+		return nil
+	case header.Typeflag != tar.TypeReg:
+		return errors.New("isn't a regular file")
+	case seen[name]:
+		return errors.New("occurs twice")
+	}
+	seen[name] = true
+	return nil
 }
 
 // add reads a file of the archive.

@@ -1,7 +1,10 @@
 package k0s
 
 import (
+	"archive/tar"
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -50,6 +53,25 @@ func TestReadBackupFindsDamage(t *testing.T) {
 	} {
 		if _, err := ReadBackup(bytes.NewReader(c.archive)); err == nil || err.Error() != "reading the backup: "+c.want {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
+		}
+	}
+}
+
+func TestReadBackupRefusesHiddenFiles(t *testing.T) {
+	for want, header := range map[string]tar.Header{
+		`"/pki/ca.crt" is outside`:         {Typeflag: tar.TypeReg, Name: "/pki/ca.crt"},
+		`"pki/../../x" is outside`:         {Typeflag: tar.TypeDir, Name: "pki/../../x"},
+		`"manifests" isn't a regular file`: {Typeflag: tar.TypeSymlink, Name: "manifests", Linkname: "/etc"},
+		`"pki/ca.crt" occurs twice`:        {Typeflag: tar.TypeReg, Name: "./pki/ca.crt"},
+	} {
+		var data bytes.Buffer
+		zipped := gzip.NewWriter(&data)
+		if err := errors.Join(tar.NewWriter(zipped).WriteHeader(&header), zipped.Close()); err != nil {
+			t.Fatal(err)
+		}
+		data.Write(k0stest.Backup(t, k0stest.BackupFiles())) // gzip joins both parts
+		if _, err := ReadBackup(&data); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %s", err, want)
 		}
 	}
 }

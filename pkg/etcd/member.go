@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -27,9 +28,13 @@ func (m Member) String() string {
 	return fmt.Sprintf("%s (%x)", m.Name, m.ID)
 }
 
-// Argument returns what users call the member on the command line: its name, or its ID if it never started.
+// plainHost matches hostnames and IP addresses without a zone. A controller can give its member any other name and URL,
+// and users paste these into their shell as part of a suggested command.
+var plainHost = regexp.MustCompile(`^[\w:][-\w.:]*$`)
+
+// Argument returns what users call the member on the command line: its name, or its ID if it has no plain name.
 func (m Member) Argument() string {
-	if m.Name == "" {
+	if !plainHost.MatchString(m.Name) {
 		return fmt.Sprintf("%x", m.ID)
 	}
 	return m.Name
@@ -55,10 +60,10 @@ func (m Member) HasAddress(address netip.Addr) bool {
 	})
 }
 
-// PeerHost returns the host in the member's first peer URL, without brackets. Without a peer URL, it's empty.
+// PeerHost returns the host in the member's first peer URL, without brackets. Without a valid one, it's empty.
 func (m Member) PeerHost() string {
 	for _, peer := range m.PeerURLs {
-		if u, err := url.Parse(peer); err == nil {
+		if u, err := url.Parse(peer); err == nil && plainHost.MatchString(u.Hostname()) {
 			return u.Hostname()
 		}
 	}

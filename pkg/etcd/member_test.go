@@ -58,3 +58,17 @@ func TestCanAdd(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberCannotExtendSuggestedCommands(t *testing.T) {
+	for _, c := range []struct{ name, peer, argument, host string }{
+		{"cp-1.example.com", "https://[fd00::2]:2380", "cp-1.example.com", "fd00::2"},
+		{"cp1;id", "https://10.10.0.2;id:2380", "2a", ""},
+		{"cp1\nid", "https://$(id):2380", "2a", ""},
+		{"--yes", "https://[fd00::2%25x;id]:2380", "2a", ""},
+	} {
+		m := Member{ID: 42, Name: c.name, PeerURLs: []string{c.peer}}
+		if m.Argument() != c.argument || m.PeerHost() != c.host {
+			t.Errorf("%q at %s: got %q and %q", c.name, c.peer, m.Argument(), m.PeerHost())
+		}
+	}
+}

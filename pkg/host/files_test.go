@@ -220,6 +220,18 @@ func TestUploadSkipsIdenticalFile(t *testing.T) {
 	}
 }
 
+func TestUploadReplacesFileOfAnotherUser(t *testing.T) {
+	h, _ := connected(t)
+	path := filepath.Join(t.TempDir(), "script")
+	data, sum := content(1000)
+	if err := errors.Join(os.WriteFile(path, data, 0o755), os.Chown(path, 54321, -1)); err != nil {
+		t.Skipf("this needs root: %v", err)
+	}
+	if skipped, err := h.Upload(t.Context(), bytes.NewReader(data), 1000, sum, path, 0o755, nil); err != nil || skipped {
+		t.Errorf("skipped %v, %v", skipped, err)
+	}
+}
+
 func TestUploadVerifiesSizeAndChecksum(t *testing.T) {
 	h, _ := connected(t)
 	dir := t.TempDir()

@@ -11,9 +11,9 @@ import (
 )
 
 // sameFileScript checks whether $path has $size bytes with the SHA-256 $sum. If so, it sets the mode. If not, it exits with
-// exitNotExist.
+// exitNotExist. Another user's file never counts, because that user could change it later.
 const sameFileScript = shell.FileFunctions + `set -eu
-open_file "$path" && [ "$(stat -L -c %s "$opened")" -eq "$size" ] || exit $missing
+open_file "$path" && [ -O "$opened" ] && [ "$(stat -L -c %s "$opened")" -eq "$size" ] || exit $missing
 got=$(sha256sum <&3)
 [ "${got%% *}" = "$sum" ] || exit $missing
 chmod "${mode:-0644}" "$opened"
@@ -34,7 +34,8 @@ end_file
 `
 
 // Upload copies size bytes to a file on the host, as root. It verifies the SHA-256 on the host, and then replaces the file
-// atomically. If the file already has this content, it only sets the mode. Mode 0 stands for 0644. The directory has to exist.
+// atomically. If root's file already has this content, it only sets the mode. Mode 0 stands for 0644.
+// The directory has to exist.
 //
 // progress receives the number of bytes sent so far, from another goroutine. It may be nil.
 func (h *Conn) Upload(ctx context.Context, src io.Reader, size int64, sha256hex, path string, mode fs.FileMode,

@@ -176,9 +176,10 @@ func ownCommand(f *config.UploadFile, file shell.Command, mode fs.FileMode) shel
 	return shell.And(shell.Format("chown %s %s", f.User+":"+f.Group, file), chmod)
 }
 
-// openWrittenScript opens the file $1. If other users could have replaced it, its SHA-256 has to be $2.
+// openWrittenScript opens the file $1. If others could have replaced it, it must be ours, with the SHA-256 $2.
 const openWrittenScript = shell.FileFunctions + `open_file "$1" && enter "${real%/*}" &&
-	{ private || [ "$(sha256sum <&3)" = "$2  -" ]; } || fail "another process has replaced $1: try again"`
+	{ private || { [ -O "$opened" ] && [ "$(sha256sum <&3)" = "$2  -" ]; }; } ||
+	fail "another process has replaced $1: try again"`
 
 // ownWrittenCommand is like ownCommand, for a file that was just written and has this SHA-256.
 func ownWrittenCommand(f *config.UploadFile, to, sum string, mode fs.FileMode) shell.Command {

@@ -51,3 +51,16 @@ func TestFileCommandsFollowNoLinksOfOtherUsers(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestCopyOfAnotherUserGetsNoPermissions(t *testing.T) {
+	shared := t.TempDir()
+	file := shared + "/file"
+	err := errors.Join(os.Chmod(shared, 0o777), os.WriteFile(file, nil, 0o600), os.Chown(file, 54321, -1))
+	if err != nil {
+		t.Skipf("this needs root: %v", err)
+	}
+	command := ownWrittenCommand(&config.UploadFile{Perm: "4755"}, file, fmt.Sprintf("%x", sha256.Sum256(nil)), 0)
+	if err := exec.Command("sh", "-c", command.String()).Run(); err == nil {
+		t.Error("it changed the mode")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -53,7 +54,9 @@ func (r *reader) findSecrets(original []byte, docs []*yaml.Node) *strings.Replac
 	names := map[string]string{}
 	add := func(secret, name string) {
 		if len(secret) >= shortestSecret && !strings.Contains(public.String(), secret) {
-			names[secret] = max(names[secret], name) // the result doesn't depend on the order
+			for _, form := range withEscapes(secret) {
+				names[form] = max(names[form], name) // the result doesn't depend on the order
+			}
 		}
 	}
 	for name, value := range r.variables {
@@ -71,6 +74,12 @@ func (r *reader) findSecrets(original []byte, docs []*yaml.Node) *strings.Replac
 		pairs = append(pairs, secret, names[secret])
 	}
 	return strings.NewReplacer(pairs...)
+}
+
+// withEscapes returns a text, and how it looks between the quotes of Go's error messages and of a shell command.
+func withEscapes(text string) []string {
+	quoted := strconv.Quote(text)
+	return []string{text, quoted[1 : len(quoted)-1], strings.ReplaceAll(text, "'", `'\''`)}
 }
 
 // partsOf returns a value, and the parts that remain if it's indented, quoted, or split into flags. It leaves out parts

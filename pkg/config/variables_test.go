@@ -47,7 +47,7 @@ func TestHideSecrets(t *testing.T) {
 	for text, want := range map[string]string{
 		"deployer@10.0.0.1: 42 members": "deployer@10.0.0.1: 42 members",
 		"refused it's-hunter2":          "refused ${LONG}",
-		`sh -c 'it'\''s-hunter2'`:       `sh -c 'it'\''${LONG}'`,
+		`sh -c 'it'\''s-hunter2'`:       `sh -c '${LONG}'`,
 		"--cri-socket=remote:hunter3":   "${FLAGS}=${FLAGS}",
 		"k0s --labels=zone=a,code=42":   "k0s --labels=zone=a,code=${PIN}",
 	} {
@@ -57,6 +57,16 @@ func TestHideSecrets(t *testing.T) {
 	}
 	_, err := parseWithSecrets(strings.Replace(fileWithSecrets, `"${FLAGS}"`, `"--force", "x${FLAGS}"`, 1))
 	if err == nil || strings.Contains(err.Error(), "hunter") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestErrorsHideQuotedSecrets(t *testing.T) {
+	s := Source{Name: "cluster.yaml", LookupEnv: func(string) (string, bool) { return `hunter"two\three`, true }}
+	_, err := s.Parse([]byte(`apiVersion: k0sctl.k0sproject.io/v1beta1
+kind: Cluster
+spec: {hosts: [{role: controller, ssh: {address: 10.0.0.1}, uploadBinary: '${SECRET}'}]}`))
+	if err == nil || !strings.Contains(err.Error(), `"${SECRET}" isn't valid`) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"k8s.io/client-go/rest"
@@ -56,17 +58,34 @@ func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 // CertifiedNode returns the name of the Node that a kubelet's certificate and key are for. If the key doesn't match, or
 // if the CA hasn't signed the certificate, it returns "". An expired certificate still shows the name.
 func CertifiedNode(credentials, ca []byte) string {
-	pair, err := tls.X509KeyPair(credentials, credentials)
-	block, _ := pem.Decode(ca)
-	if err != nil || block == nil {
-		return ""
-	}
-	issuer, err := x509.ParseCertificate(block.Bytes)
-	if err != nil || pair.Leaf.CheckSignatureFrom(issuer) != nil {
-		return ""
-	}
-	if name, found := strings.CutPrefix(pair.Leaf.Subject.CommonName, "system:node:"); found {
+	if name, found := strings.CutPrefix(certified(credentials, credentials, ca).CommonName, "system:node:"); found {
 		return name
 	}
 	return ""
+}
+
+// CertifiesAdmin reports whether a kubeconfig has an administrator's certificate and key from the CA with this
+// fingerprint. The certificate may have expired.
+func CertifiesAdmin(kubeconfig []byte, ca string) bool {
+	a, err := parseAccess(kubeconfig)
+	if err != nil {
+		return false
+	}
+	found, err := Fingerprint(a.ca)
+	groups := certified(a.certificate, a.key, a.ca).Organization
+	return err == nil && found == ca && slices.Contains(groups, "system:masters")
+}
+
+// certified returns the subject of a certificate. It's empty unless the key matches, and the CA has signed it.
+func certified(certificate, key, ca []byte) pkix.Name {
+	pair, err := tls.X509KeyPair(certificate, key)
+	block, _ := pem.Decode(ca)
+	if err != nil || block == nil {
+		return pkix.Name{}
+	}
+	issuer, err := x509.ParseCertificate(block.Bytes)
+	if err != nil || pair.Leaf.CheckSignatureFrom(issuer) != nil {
+		return pkix.Name{}
+	}
+	return pair.Leaf.Subject
 }

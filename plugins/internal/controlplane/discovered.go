@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -54,7 +55,7 @@ func (cp *ControlPlane) inspectHost(ctx context.Context, m *Controller, connect 
 	if !m.Inspected || !m.Discovered {
 		return
 	}
-	if err := cp.verify(m); err != nil {
+	if err := cp.verify(ctx, m); err != nil {
 		m.MarkStopped()
 		machine.Close([]*machine.Machine{m.Machine})
 		err = fmt.Errorf("%w: check the kubeconfig and the ConfigMap %s, or use -f FILE", err, ConfigMap)
@@ -63,7 +64,7 @@ func (cp *ControlPlane) inspectHost(ctx context.Context, m *Controller, connect 
 }
 
 // verify returns an error unless the host is the controller that its entry stands for, or a new one.
-func (cp *ControlPlane) verify(m *Controller) error {
+func (cp *ControlPlane) verify(ctx context.Context, m *Controller) error {
 	address, _ := netip.ParseAddr(m.Entry.Address()) // no host has the zero value
 	switch {
 	case m.CA != "" && m.CA != cp.Discovery.CA:
@@ -74,6 +75,14 @@ func (cp *ControlPlane) verify(m *Controller) error {
 		return errors.New("this host isn't a controller")
 	case !slices.Contains(m.Facts.Addresses, address):
 		return fmt.Errorf("this host is %s, not the controller with the address %s", m.Name(), address)
+	}
+	// Any host can claim all of the above, because the CA's certificate is public.
+	kubeconfig, err := m.K0s.AdminKubeconfig(ctx)
+	if err == nil && !kube.CertifiesAdmin(kubeconfig, cp.Discovery.CA) {
+		err = errors.New("its admin.conf has no administrator's certificate from the cluster's CA")
+	}
+	if err != nil {
+		return fmt.Errorf("this host can't prove that it's a controller: %w", err)
 	}
 	return nil
 }

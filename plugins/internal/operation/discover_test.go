@@ -23,12 +23,31 @@ func block(spec haproxy.Spec, server string) string {
 	return string(haproxy.Render(spec.WithDefaults(), slots))
 }
 
+// certifiedWorld is a world whose controllers have real certificates.
+type certifiedWorld struct {
+	*machinetest.World
+	ca *machinetest.Authority
+}
+
+const adminConf = "/var/lib/k0s/pki/admin.conf"
+
+func newWorld(t *testing.T, ca *machinetest.Authority, controllers ...string) certifiedWorld {
+	t.Helper()
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane(controllers...)
+	for _, address := range controllers {
+		w.Hosts[address].Files["/var/lib/k0s/pki/ca.crt"] = ca.PEM
+		w.Hosts[address].Files[adminConf] = ca.Kubeconfig("system:masters", ca.PEM)
+	}
+	return certifiedWorld{w, ca}
+}
+
 // discovered inspects the hosts as if Discover had found this text. The targets are new controllers.
-func discovered(t *testing.T, w *machinetest.World, text string, targets ...string) *Operation {
+func discovered(t *testing.T, w certifiedWorld, text string, targets ...string) *Operation {
 	t.Helper()
 	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	o.found = []byte(text)
-	o.discovery.CA, _ = kube.Fingerprint([]byte(machinetest.CA))
+	o.discovery.CA, _ = kube.Fingerprint([]byte(w.ca.PEM))
 	err := o.Complete()
 	if err == nil {
 		_, _, err = o.AddHosts("", targets...)
@@ -36,7 +55,7 @@ func discovered(t *testing.T, w *machinetest.World, text string, targets ...stri
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := New(&o, "kubectl test", w.Settings, controlplanetest.Connectors(w, etcdtest.New(), nil))
+	op := New(&o, "kubectl test", w.Settings, controlplanetest.Connectors(w.World, etcdtest.New(), nil))
 	if err := op.Inspect(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -62,8 +81,7 @@ func TestConfigMapCannotLeadToAnotherHost(t *testing.T) {
 		"10.10.2.2":  "different clusters",
 		"10.10.20.2": "isn't a controller",
 	} {
-		w := machinetest.New(t, machinetest.ClusterFile)
-		w.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2")
+		w := newWorld(t, machinetest.NewAuthority(t), "10.10.0.2", "10.10.1.2", "10.10.2.2")
 		w.Hosts["10.10.2.2"].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA
 		op := discovered(t, w, strings.Replace(oneController, "{address: 10.10.0.2", "{address: "+address, 1))
 		machinetest.ExpectProblems(t, op.Problems(), want)
@@ -73,12 +91,28 @@ func TestConfigMapCannotLeadToAnotherHost(t *testing.T) {
 	}
 }
 
+func TestHostCannotPoseAsController(t *testing.T) {
+	ca, own := machinetest.NewAuthority(t), machinetest.NewAuthority(t)
+	for name, kubeconfig := range map[string]string{
+		"no credentials":        "",
+		"kubelet's credentials": ca.Kubeconfig("system:nodes", ca.PEM),
+		"its own CA":            own.Kubeconfig("system:masters", own.PEM),
+		"its own signature":     own.Kubeconfig("system:masters", ca.PEM+own.PEM),
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, ca, "10.10.0.2")
+			w.Hosts["10.10.0.2"].Files[adminConf] = kubeconfig
+			op := discovered(t, w, oneController)
+			machinetest.ExpectProblems(t, op.Problems(), "can't prove that it's a controller")
+		})
+	}
+}
+
 func TestSettingsComeFromTheControllers(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
+	w := newWorld(t, machinetest.NewAuthority(t), "10.10.0.2")
 	h := w.Hosts["10.10.0.2"]
 	h.State.K0sArgs = strings.Fields("k0s controller --data-dir=/data --enable-worker=true --no-taints=true")
-	h.Files["/data/pki/ca.crt"] = machinetest.CA
+	h.Files["/data/pki/ca.crt"], h.Files["/data/pki/admin.conf"] = w.ca.PEM, h.Files[adminConf]
 	const cplb = "  k0s: {config: {spec: {network: {controlPlaneLoadBalancing: " +
 		"{enabled: true, keepalived: {vrrpInstances: [{virtualIPs: [192.0.2.66]}]}}}}}}\n"
 	for _, more := range []string{cplb, oneBalancer} {
@@ -99,6 +133,7 @@ func TestSettingsComeFromTheControllers(t *testing.T) {
 }
 
 func TestLoadBalancerFromTheConfigMapIsVerified(t *testing.T) {
+	ca := machinetest.NewAuthority(t)
 	tls := haproxy.Spec{Check: haproxy.CheckTLS}
 	readyz := haproxy.Spec{
 		Check: haproxy.CheckReadyz, CAFile: haproxy.DefaultCAFile, ClientFile: haproxy.DefaultClientFile,
@@ -107,14 +142,13 @@ func TestLoadBalancerFromTheConfigMapIsVerified(t *testing.T) {
 		cfg, ca string
 		own     bool
 	}{
-		"same CA":       {block(readyz, "10.10.0.2"), machinetest.CA, true},
+		"same CA":       {block(readyz, "10.10.0.2"), ca.PEM, true},
 		"same servers":  {block(tls, "10.10.0.2"), "", true},
 		"other CA":      {block(readyz, "10.10.0.2"), machinetest.OtherCA, false},
 		"other servers": {block(tls, "10.20.0.2"), "", false},
-		"no block":      {"", machinetest.CA, false},
+		"no block":      {"", ca.PEM, false},
 	} {
-		w := machinetest.New(t, machinetest.ClusterFile)
-		w.ControlPlane("10.10.0.2")
+		w := newWorld(t, ca, "10.10.0.2")
 		w.Hosts["10.10.4.10"].Files = map[string]string{config.DefaultConfigPath: c.cfg, haproxy.DefaultCAFile: c.ca}
 		op := discovered(t, w, oneController+oneBalancer)
 		if own := len(op.LoadBalancer.Hosts) == 1; own != c.own {

@@ -229,14 +229,31 @@ func (a *Authority) sign(template *x509.Certificate) (string, *ecdsa.PrivateKey)
 	return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})), key
 }
 
-// Certify gives the kubelet of a joined worker the credentials for a Node.
-func (a *Authority) Certify(h *Conn, node string) {
-	certificate, key := a.sign(&x509.Certificate{Subject: pkix.Name{CommonName: "system:node:" + node}})
-	der, err := x509.MarshalECPrivateKey(key)
+// credentials returns a signed certificate and its key in PEM.
+func (a *Authority) credentials(subject pkix.Name) (certificate, key string) {
+	certificate, private := a.sign(&x509.Certificate{Subject: subject})
+	der, err := x509.MarshalECPrivateKey(private)
 	if err != nil {
 		a.t.Fatal(err)
 	}
+	return certificate, string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}))
+}
+
+// Kubeconfig returns a kubeconfig for a user in this group, which trusts the given CA.
+func (a *Authority) Kubeconfig(group, ca string) string {
+	certificate, key := a.credentials(pkix.Name{Organization: []string{group}})
+	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+	return fmt.Sprintf(`current-context: k0s
+contexts: [{name: k0s, context: {cluster: k0s, user: k0s}}]
+clusters: [{name: k0s, cluster: {server: "https://localhost:6443", certificate-authority-data: %s}}]
+users: [{name: k0s, user: {client-certificate-data: %s, client-key-data: %s}}]
+`, encode(ca), encode(certificate), encode(key))
+}
+
+// Certify gives the kubelet of a joined worker the credentials for a Node.
+func (a *Authority) Certify(h *Conn, node string) {
+	certificate, key := a.credentials(pkix.Name{CommonName: "system:node:" + node})
 	const path, kubeconfig = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem", "/var/lib/k0s/kubelet.conf"
-	h.Files[path] = certificate + string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der}))
+	h.Files[path] = certificate + key
 	h.Files[kubeconfig] = strings.Replace(h.Files[kubeconfig], "user: {}", "user:\n    client-certificate: "+path, 1)
 }

@@ -35,7 +35,7 @@ func TestRecoverFaultsRepairedByHand(t *testing.T) {
 	_ = t.Run("the former survivor has older data", func(t *testing.T) {
 		s := s.in(t)
 		s.loseQuorum(guide, cp1)
-		s.killedAt("stop-all: stopped", haRecover, "--yes", "--powered-off="+cp2+","+cp3)
+		s.killedAt("route-to-survivor", haRecover, "--yes", "--powered-off="+cp2+","+cp3)
 		s.must(s.host(cp2).Start(t.Context()))
 		s.must(s.host(cp3).Start(t.Context()))
 		s.sh(cp1, "k0s start")

@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/klog/v2"
+	"k8s.io/klog/v2/textlogger"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers"
@@ -59,6 +61,7 @@ func newRecover(streams genericiooptions.IOStreams) *cobra.Command {
 // `kubectl ha-join`. If it has another name, the first argument selects the command, as in `kubectl ha join`.
 func Main(args []string, streams genericiooptions.IOStreams) int {
 	streams.Out, streams.ErrOut = report.NewFilter(streams.Out), report.NewFilter(streams.ErrOut)
+	klog.SetLogger(textlogger.NewLogger(textlogger.NewConfig(textlogger.Output(streams.ErrOut)))) // client-go's messages
 	command := choose(args[0], streams)
 	command.SetArgs(args[1:])
 	command.SetOut(streams.Out)

@@ -60,7 +60,7 @@ func TestRecoverFaultsRepairedByHand(t *testing.T) {
 		s.recoverFrom(cp2, s.loseQuorum(guide[:2], cp2))
 	}) && t.Run("etcd has its own disk", func(t *testing.T) {
 		s := s.in(t)
-		s.replace(cp1)
+		s.replace(cp1, cp3)
 		s.sh(cp1, mountEtcd)
 		s.sh(cp2, "k0s stop && "+linkEtcd+" && k0s start")
 		s.haJoin(0)

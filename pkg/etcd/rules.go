@@ -169,12 +169,20 @@ func Successor(s State, except ...uint64) (Member, bool) {
 }
 
 // SnapshotSource returns the voter to take a snapshot from: the most up-to-date one, and preferably not the leader. It needs no
-// quorum, because a snapshot matters most after the quorum is lost.
+// quorum, because a snapshot matters most after the quorum is lost. But if there is one, the voter has to be part of it: a
+// member from before a restore can have a higher index.
 func SnapshotSource(s State) (Member, error) {
-	source, found := s.best(func(m Member) bool {
-		_, answered := s.Views[m.ID]
-		return answered && !m.Learner && !slices.Contains(s.Alarms(), Alarm{Member: m.ID, Type: Corrupt})
-	})
+	eligible := func(m Member) bool {
+		view, answered := s.Views[m.ID]
+		current := !s.HasQuorum() || view.Status.Leader != 0 && view.ReadErr == nil
+		return answered && current && !m.Learner && !slices.Contains(s.Alarms(), Alarm{Member: m.ID, Type: Corrupt})
+	}
+	source, found := s.best(eligible)
+	for _, m := range s.Members {
+		if eligible(m) && !SameHistory(s.Views[m.ID], s.Views[source.ID]) {
+			return Member{}, &HistoryError{m.Name, source.Name}
+		}
+	}
 	if !found {
 		return Member{}, errors.New("no voter with an intact database is reachable: bring a controller back first")
 	}

@@ -284,13 +284,15 @@ func TestSnapshotSource(t *testing.T) {
 		state State
 		want  uint64
 	}{
-		"a follower if all are equal": {trio(), 2},
-		"most up to date":             {trio(ahead(3)), 3},
-		"most up to date, the leader": {trio(ahead(1)), 1},
-		"only reachable member":       {trio(unreachable(1), unreachable(2)), 3},
-		"never a corrupt database":    {trio(alarm(2, Corrupt)), 3},
-		"never a learner":             {trio(only(1), learner), 1},
-		"only a corrupt database":     {trio(only(2), alarm(2, Corrupt)), 0},
+		"a follower if all are equal":   {trio(), 2},
+		"most up to date":               {trio(ahead(3)), 3},
+		"most up to date, the leader":   {trio(ahead(1)), 1},
+		"only reachable member":         {trio(unreachable(1), unreachable(2)), 3},
+		"never a corrupt database":      {trio(alarm(2, Corrupt)), 3},
+		"never a learner":               {trio(only(1), learner), 1},
+		"only a corrupt database":       {trio(only(2), alarm(2, Corrupt)), 0},
+		"ahead, but without the quorum": {trio(ahead(3), readFails(3)), 2},
+		"from before a restore":         {trio(setStatus(3, func(s *Status) { s.Cluster++ })), 0},
 	} {
 		if got, err := SnapshotSource(c.state); got.ID != c.want || (err == nil) != (c.want != 0) {
 			t.Errorf("%s: got %v, %v", name, got, err)

@@ -24,14 +24,15 @@ type Note struct {
 	// Backup is the checksum of the snapshot that a restore has created the data from. The other fields are for a recovery.
 	Backup []byte `json:"backup,omitempty"`
 
-	Member   uint64        `json:"member,omitempty"`   // ID of the host's member; 0 if its etcd didn't respond
-	Index    uint64        `json:"index,omitempty"`    // its last committed log entry before k0s was stopped
-	Members  []etcd.Member `json:"members,omitempty"`  // before the recovery
-	Survivor uint64        `json:"survivor,omitempty"` // ID of the member that becomes the only one
-	Isolated bool          `json:"isolated,omitempty"` // etcd may have removed the other members from this data
-	Joining  []string      `json:"joining,omitempty"`  // SSH addresses of the controllers that still have to join
+	EtcdCluster uint64        `json:"etcdCluster,omitempty"` // ID of etcd's cluster, which a restore changes
+	Member      uint64        `json:"member,omitempty"`      // ID of the host's member; 0 if its etcd didn't respond
+	Index       uint64        `json:"index,omitempty"`       // its last committed log entry before k0s was stopped
+	Members     []etcd.Member `json:"members,omitempty"`     // before the recovery
+	Survivor    uint64        `json:"survivor,omitempty"`    // ID of the member that becomes the only one
+	Isolated    bool          `json:"isolated,omitempty"`    // etcd may have removed the other members from this data
+	Joining     []string      `json:"joining,omitempty"`     // SSH addresses of the controllers that still have to join
 
-	// Unchanged is set if etcd hasn't written to its data since the command that left the note.
+	// Unchanged is set if etcd hasn't added anything to its log since the command that left the note.
 	Unchanged bool `json:"-"`
 }
 
@@ -42,10 +43,10 @@ const noteName = "kubectl-ha.note"
 func (n *Instance) memberDir() string { return path.Join(n.dataDir(), "etcd", "member") }
 
 // lockData waits for other commands that work on the data in $member. They continue if their SSH connection is lost.
-// The stamp changes whenever etcd writes.
+// The stamp changes whenever etcd adds to its log. Without a quorum, it doesn't.
 const lockData = `mkdir -p -m 0700 /run/kubectl-ha && exec 9>/run/kubectl-ha/data.lock || exit 1
 timeout 600 flock 9 || { echo "another command is still working on etcd's data" >&2; exit 1; }
-stamp() { (cd "$member" && stat -c '%n %s %y' wal/*.wal snap/db 2>/dev/null | sha256sum); }
+stamp() { (cd "$member/wal" && set -- *.wal && shift $(($# - 1)) && sha256sum "$1") 2>/dev/null; }
 `
 
 // noteWork writes $note before the rest of the script, and again with a stamp when the script and process $pid have ended.
@@ -56,7 +57,7 @@ const noteWork = `write() {
 		mv -fT "$file.part" "$file"
 }
 write '' || exit 1
-trap 'code=$?; [ -z "$pid" ] || wait "$pid"; write "$(stamp 2>/dev/null)" && exit $code; exit 1' EXIT
+trap 'code=$?; [ -z "$pid" ] || wait "$pid"; write "$(stamp)" && exit $code; exit 1' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 pid=
 `
@@ -90,7 +91,8 @@ func (n *Instance) WriteNote(ctx context.Context, note Note) error {
 const printNote = `file=$member/` + noteName + `
 [ -f "$file" ] && [ ! -L "$file" ] || exit 0
 head -n 1 "$file"
-[ "$(sed -n 2p "$file")" != "$(stamp)" ] || echo unchanged`
+stamp=$(stamp) || exit 0
+[ "$(sed -n 2p "$file")" != "$stamp" ] || echo unchanged`
 
 // Note returns the host's note, or nil if it has no valid one for the cluster with this CA fingerprint. If an
 // interrupted command is still stopping or isolating etcd, Note waits for it.

@@ -92,7 +92,7 @@ exec 3<&0 # a background command would otherwise read from /dev/null
 { cat <&3; kill $pid; } >/dev/null 2>&1 9>&- &
 wait $pid
 code=$? pid=
-chown -hR "$(stat -c %u:%g "$member/snap")" "$member/"
+chown -hR "$(stat -c %u:%g "$member/snap")" "$member"
 [ $code -eq 143 ] || exit $code`
 
 // IsolateEtcd runs the host's etcd without the other members, until the reader ends. etcd then has only this member. It

@@ -43,7 +43,7 @@ func TestNoteOnlyCountsWhileItMatches(t *testing.T) {
 		found, unchanged bool
 	}{
 		"nothing has happened": {func(*shellMachine) {}, "ours", true, true},
-		"etcd has run":         {func(m *shellMachine) { m.must(os.Chtimes(m.root+wal, time.Time{}, time.Unix(1, 0))) }, "ours", true, false},
+		"etcd has run":         {func(m *shellMachine) { m.write(wal, "LOG", 0o600) }, "ours", true, false},
 		"reset":                {func(m *shellMachine) { m.must(os.RemoveAll(m.root + etcdDir)) }, "ours", false, false},
 		"another cluster":      {func(*shellMachine) {}, "theirs", false, false},
 	} {

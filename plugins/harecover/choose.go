@@ -14,7 +14,7 @@ import (
 type candidate struct {
 	name string
 	data data
-	view etcd.View // if its data is available
+	view etcd.View // if its data is available or halted
 	note k0s.Note  // from an interrupted recovery; zero if there's none
 }
 
@@ -29,21 +29,18 @@ const (
 	halted         // a recovery has stopped k0s, and the data hasn't changed since
 )
 
-// member returns the ID of its etcd member, or 0 if that's unknown.
-func (c candidate) member() uint64 {
-	if c.data == halted {
-		return c.note.Member
-	}
-	return c.view.Status.ID
+// halt returns a candidate whose view comes from its note.
+func (c candidate) halt() candidate {
+	status := etcd.Status{Cluster: c.note.EtcdCluster, ID: c.note.Member, Index: c.note.Index}
+	c.data, c.view = halted, etcd.View{Status: status, Members: c.note.Members}
+	return c
 }
 
+// member returns the ID of its etcd member, or 0 if that's unknown.
+func (c candidate) member() uint64 { return c.view.Status.ID }
+
 // index returns the last log entry that its etcd knows to be committed.
-func (c candidate) index() uint64 {
-	if c.data == halted {
-		return c.note.Index
-	}
-	return c.view.Status.Index
-}
+func (c candidate) index() uint64 { return c.view.Status.Index }
 
 // chosenBefore reports whether an interrupted recovery had chosen it as the survivor.
 func (c candidate) chosenBefore() bool { return c.note.Member != 0 && c.note.Member == c.note.Survivor }
@@ -124,19 +121,12 @@ func mostRecent(candidates []candidate) int {
 	return best
 }
 
-// checkSameHistory returns an error if the indexes of two candidates can't be compared. A restore starts a new log, and
-// after a recovery, the removed members can continue the old one.
+// checkSameHistory returns an error if the indexes of two eligible candidates can't be compared.
 func checkSameHistory(candidates []candidate) error {
 	for i, a := range candidates {
 		for _, b := range candidates[:i] {
-			if a.data != available || b.data != available {
-				continue
-			}
-			listEachOther := etcd.Member{ID: a.member()}.In(b.view.Members) && etcd.Member{ID: b.member()}.In(a.view.Members)
-			if a.view.Status.Cluster != b.view.Status.Cluster || !listEachOther {
-				return fmt.Errorf("%s and %s aren't members of the same etcd cluster, so it isn't clear which data is the most "+
-					"recent: one of them is left from before a removal, recovery or restore. Power it off, and remove it "+
-					"from the cluster file", b.name, a.name)
+			if a.eligible() && b.eligible() && !etcd.SameHistory(a.view, b.view) {
+				return &etcd.HistoryError{A: b.name, B: a.name}
 			}
 		}
 	}

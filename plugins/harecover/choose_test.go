@@ -25,7 +25,12 @@ func live(name string, index uint64) candidate {
 
 // noted returns a candidate with the note of a recovery that has chosen a survivor.
 func noted(name string, state data, index uint64, survivor uint64) candidate {
-	return candidate{name: name, data: state, note: k0s.Note{Member: uint64(name[0]), Index: index, Survivor: survivor}}
+	c := candidate{name: name, data: state}
+	c.note = k0s.Note{Member: uint64(name[0]), Index: index, Survivor: survivor, Members: live(name, 0).view.Members}
+	if state == halted {
+		return c.halt()
+	}
+	return c
 }
 
 func with(c candidate, change func(*candidate)) candidate {
@@ -65,7 +70,8 @@ func TestChoose(t *testing.T) {
 		"data from before a restore": {5, []candidate{
 			live("a", 9), with(live("b", 900), func(c *candidate) { c.view.Status.Cluster++ }),
 		}, "aren't members of the same etcd cluster"},
-		"data from before a recovery": {5, []candidate{live("a", 9), live("d", 900)}, "aren't members of the same etcd cluster"},
+		"halted since before a restore": {5, []candidate{noted("a", halted, 900, 'a'), live("d", 9)}, "aren't members of the same etcd cluster"},
+		"data from before a recovery":   {5, []candidate{live("a", 9), live("d", 900)}, "aren't members of the same etcd cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			i, err := choose(c.candidates, c.voters)

@@ -20,13 +20,14 @@ import (
 
 // recovery is a control plane without a quorum, and how to repair it.
 type recovery struct {
-	survivor *controlplane.Controller
-	others   []*controlplane.Controller // reachable ones, which join again
-	members  []etcd.Member              // before the recovery
-	lost     []etcd.Member              // unreachable voters
-	silent   []*controlplane.Controller // unreachable hosts in the file
-	findings []string                   // a line for each controller
-	began    time.Time                  // of the first run, which names the copy of the survivor's data
+	survivor  *controlplane.Controller
+	others    []*controlplane.Controller // reachable ones, which join again
+	leftAlone []*controlplane.Controller // reachable ones whose data may be newer than the survivor's
+	members   []etcd.Member              // before the recovery
+	lost      []etcd.Member              // unreachable voters
+	silent    []*controlplane.Controller // unreachable hosts in the file
+	findings  []string                   // a line for each controller
+	began     time.Time                  // of the first run, which names the copy of the survivor's data
 
 	// notes are what the controllers get when k0s stops there. recheck sets them.
 	notes map[*controlplane.Controller]k0s.Note
@@ -64,9 +65,9 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 			c.data, c.view = available, view
 			finding = "etcd data " + age(ctx, clients[m.MemberID()], now)
 		case c.note.Unchanged && c.note.Survivor != 0:
-			c.data, finding = halted, "an interrupted recovery has stopped k0s, and its data hasn't changed since"
+			c, finding = c.halt(), "an interrupted recovery has stopped k0s, and its data hasn't changed since"
 		case m.EtcdData && m.Starts():
-			c.data, finding = broken, "etcd doesn't respond"
+			c.data, finding = broken, "etcd doesn't respond, so the age of its data is unknown"
 		case m.EtcdData:
 			c.data, finding = stopped, "k0s is stopped"
 		}
@@ -191,9 +192,13 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 	for i, m := range cp.Controllers {
 		// Once the survivor works, a host with other data may have returned. Only the user knows what that data is worth.
 		c := d.candidates[i]
-		replaceable := !r.formed || c.data == missing || c.note.Survivor == chosen.member() && c.note.Began.Equal(r.began)
-		if m != r.survivor && replaceable {
+		replaceable := !r.formed || c.data == missing || c.note.Unchanged && c.note.Survivor == chosen.member()
+		switch {
+		case m == r.survivor:
+		case replaceable:
 			r.others = append(r.others, m)
+		default:
+			r.leftAlone = append(r.leftAlone, m)
 		}
 	}
 	for _, member := range r.members {

@@ -186,6 +186,10 @@ func (o *Options) summary(out io.Writer, r *recovery, result step.Result, kept m
 	fmt.Fprintf(out, "%s.\n", result)
 	fmt.Fprintf(out, "The control plane works again, with the data of %s.\n", r.survivor.Name())
 	printKept(out, kept)
+	for _, m := range r.leftAlone {
+		fmt.Fprintf(out, "%s wasn't changed, because its etcd data may have changes that %s lacks. If you don't need them, "+
+			"clean the host:\n  %s\n", m.Name(), r.survivor.Name(), machine.CleanCommand(m.Entry))
+	}
 	if len(r.lost) > 0 {
 		fmt.Fprintf(out, "%s: if one of these controllers comes back, its etcd data may have changes that are lost now. Copy it if "+
 			"you need them.\nClean the host:\n  %s\nThen add it again:\n  %s HOST\n",

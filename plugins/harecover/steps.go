@@ -84,7 +84,8 @@ func recheck(title string, cp *controlplane.ControlPlane, r *recovery) step.Step
 		r.notes = map[*controlplane.Controller]k0s.Note{}
 		for i, c := range d.candidates {
 			r.notes[hosts[i]] = k0s.Note{
-				Cluster: r.survivor.CA, Began: r.began, Member: c.member(), Index: c.index(), Members: r.members,
+				Cluster: r.survivor.CA, Began: r.began, EtcdCluster: c.view.Status.Cluster,
+				Member: c.member(), Index: c.index(), Members: r.members,
 				Survivor: d.candidates[0].member(), Isolated: c.isolated(),
 			}
 		}

@@ -146,6 +146,12 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 			if err := m.Stop(ctx); err != nil {
 				return err
 			}
+			kept := k0s.KeptDataPath(time.Now()) // if a recovery has removed it, it may have changes that the others lack
+			if err := m.K0s.MoveEtcdData(ctx, kept); err != nil {
+				return err
+			}
+			cp.Report.Warn(fmt.Sprintf("%s has etcd data from an earlier join, which is now in %s: delete it if you don't need it",
+				m.Name(), kept))
 			if err := m.K0s.Reset(ctx); err != nil {
 				return err
 			}

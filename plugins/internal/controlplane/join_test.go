@@ -7,6 +7,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"io"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -431,7 +432,8 @@ func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
 	if _, err := c.prepareJoin(t.Context(), c.Controllers[1:2]); err != nil {
 		t.Fatal(err)
 	}
-	if got := h.Did(); !strings.Contains(got, "stop k0scontroller\nrun /usr/local/bin/k0s reset\nrun mkdir -p /etc/k0s\nwrite /etc/k0s/kubectl-ha.token\n") {
+	order := regexp.MustCompile(`(?s)stop k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-.*k0s reset\n.*write /etc/k0s/kubectl-ha.token\n`)
+	if got := h.Did(); !order.MatchString(got) {
 		t.Errorf("did:\n%s", got)
 	}
 }

@@ -95,8 +95,12 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 		return err
 	}
 	done := "removed k0s's data and configuration"
+	kept, _ := m.K0s.KeptData(ctx) // the reset is complete, even if the list isn't
 	if _, err := m.Conn.ReadFile(ctx, k0s.ConfigBackupPath); err == nil {
-		done += ", except " + k0s.ConfigBackupPath
+		kept = append(kept, k0s.ConfigBackupPath)
+	}
+	if len(kept) > 0 {
+		done += ", except " + strings.Join(kept, ", ")
 	}
 	line.Done(done)
 	return nil

@@ -20,9 +20,14 @@ type Service struct {
 	FormerVersion string
 }
 
-// serviceScript prints one line each for the interrupted update, Version and Args, and then the environment variables. `k0s status` takes up to a second,
-// and fails while k0s starts. Any user can give a process k0s's command line, so only our own user's processes count.
-const serviceScript = formerChecks + `if interrupted; then echo "yes $(etcd_upgraded || "$binary.former" version 2>/dev/null | head -n 1)"; else echo no; fi
+// serviceScript prints one line each for the interrupted update, Version and Args, and then the environment variables.
+// `k0s status` takes up to a second, and fails while k0s starts. Any user can give a process k0s's command line, so
+// only our own user's processes count.
+const serviceScript = formerChecks + `if interrupted; then
+	echo "yes $(etcd_upgraded || "$binary.former" version 2>/dev/null | head -n 1)"
+else
+	echo no
+fi
 pid=
 if [ -d /run/systemd/system ]; then
 	pid=$(systemctl show -p MainPID "$service")

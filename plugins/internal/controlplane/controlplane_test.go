@@ -208,18 +208,21 @@ func TestHostBehindNAT(t *testing.T) {
 
 // The file only has forwarded ports, so the address of an unreachable controller is only in the ConfigMap.
 func TestLocate(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
-	w.File.Cluster.Hosts[1].Conn.SSH.Address, w.File.Cluster.Hosts[1].Conn.SSH.Port = "127.0.0.1", 2202
-	api := apiWith()
-	text := strings.Replace(machinetest.ClusterFile, "{address: 10.10.1.2, user: root}}", "{address: 127.0.0.1, port: 2202}, privateAddress: 10.10.1.2}", 1)
-	if err := api.WriteNote(t.Context(), text); err != nil {
-		t.Fatal(err)
-	}
-	cp := inspect(t, w, etcdtest.New(), api)
-	cp.Locate(t.Context())
-	if len(cp.Unreachable) != 1 || !cp.Unreachable[0].Runs(etcdtest.Member(2, "cp2", "10.10.1.2")) {
-		t.Errorf("got %v", cp.Unreachable)
+	for address, accepted := range map[string]bool{"10.10.1.2": true, "10.10.0.2": false} { // the second is another one's
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2")
+		w.File.Cluster.Hosts[1].Conn.SSH.Address, w.File.Cluster.Hosts[1].Conn.SSH.Port = "127.0.0.1", 2202
+		api := apiWith()
+		text := strings.NewReplacer("10.10.0.2", "10.10.9.2",
+			"{address: 10.10.1.2, user: root}}", "{address: 127.0.0.1, port: 2202}, privateAddress: "+address+"}")
+		if err := api.WriteNote(t.Context(), text.Replace(machinetest.ClusterFile)); err != nil {
+			t.Fatal(err)
+		}
+		cp := inspect(t, w, etcdtest.New(), api)
+		cp.Locate(t.Context())
+		if len(cp.Unreachable) != 1 || cp.Unreachable[0].Runs(etcdtest.Member(2, "cp2", address)) != accepted {
+			t.Errorf("%s: got %v", address, cp.Unreachable)
+		}
 	}
 }
 

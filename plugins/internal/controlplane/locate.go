@@ -31,7 +31,10 @@ func (cp *ControlPlane) Locate(ctx context.Context) {
 	}
 	for _, m := range lost {
 		for _, h := range saved.Cluster.Controllers() {
-			if address, err := netip.ParseAddr(h.Address()); err == nil && h.Conn.LeadsTo(m.Entry.Conn) {
+			address, err := netip.ParseAddr(h.Address())
+			// Otherwise, whoever can write the ConfigMap could make ha-eject remove a working controller's member.
+			unused := !slices.ContainsFunc(cp.Controllers, func(other *Controller) bool { return other.Address == address })
+			if err == nil && unused && h.Conn.LeadsTo(m.Entry.Conn) {
 				m.Address = address
 			}
 		}

@@ -199,6 +199,25 @@ func TestUpdateFaultsNewerEtcd(t *testing.T) {
 	s.checkObjects(name, keys)
 }
 
+// TestUpdateFaultsNewerEtcdInterrupted kills such an upgrade while the API is down. By the next run, the former settings no
+// longer work either, so only the corrected cluster file can help.
+func TestUpdateFaultsNewerEtcdInterrupted(t *testing.T) {
+	newer, name := newerEtcd(t), guide[0]
+	s := newSite(t, name, loadBalancer)
+	s.sh(name, "touch /former.csv")
+	s.write(clusterFile{members: controller(name)})
+	s.editFile("api: {", "api: {extraArgs: {token-auth-file: /former.csv}, ")
+	s.mustInit()
+
+	s.editFile(k0sExecutable, newer)
+	s.editFile("/former.csv", "/missing.csv")
+	s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
+	s.sh(name, "rm /former.csv")
+	s.editFile("extraArgs: {token-auth-file: /missing.csv}, ", "")
+	s.says(s.update(0), "trying the settings in the cluster file")
+	s.checkUpdated()
+}
+
 // TestUpdateFaultsNewerEtcdOnThree does the same on the first and on the last of three controllers. Then it recovers and restores
 // the control plane with the new etcd.
 func TestUpdateFaultsNewerEtcdOnThree(t *testing.T) {

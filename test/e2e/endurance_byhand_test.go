@@ -26,7 +26,7 @@ func byHand(repair func(*round, command)) func(*round, command) []result {
 			{plugin: haUpdate, args: []string{"--yes"}},
 		}
 		if !slices.Contains(c.args, fromBackup) { // ha-init would create a new cluster on the empty hosts
-			later = append(later, command{plugin: haInit})
+			later = append(later, command{plugin: haInit, args: []string{"--timeout=1m"}})
 		}
 		later = slices.DeleteFunc(later, func(other command) bool { return other.plugin == c.plugin })
 		r.rivals = append(r.rivals, r.execute(r.t.Context(), pick(r.random, later)))

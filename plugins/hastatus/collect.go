@@ -76,12 +76,13 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	defer cp.Close()
 	defer lb.Close()
 
+	entries := o.Cluster.Cluster.Workers() // inspecting a controller can set its role
 	var connecting sync.WaitGroup
 	connecting.Go(func() { cp.Connect(ctx) })
 	connecting.Go(func() { lb.Inspect(ctx, connect.Host) })
 	var workers, unreachable []*machine.Machine
 	connecting.Go(func() {
-		workers, unreachable = machine.InspectWorkers(ctx, connect.Host, o.Cluster.Cluster.Workers(), parallelWorkers)
+		workers, unreachable = machine.InspectWorkers(ctx, connect.Host, entries, parallelWorkers)
 	})
 	connecting.Wait()
 	defer machine.Close(workers, unreachable)

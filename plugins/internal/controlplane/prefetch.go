@@ -25,12 +25,13 @@ import (
 //
 // Each command on the host may only take as long as timeout. A host whose disk has failed can accept connections, but never finish a command.
 func Prefetch(connect machine.ConnectFunc, cluster *config.File, timeout time.Duration) machine.ConnectFunc {
+	needed := neededFiles(cluster) // now, because inspecting a controller can change its entry
 	return func(ctx context.Context, conn config.Connection) (machine.Conn, error) {
 		remote, err := connect(ctx, conn)
 		if err != nil {
 			return nil, err
 		}
-		p := &prefetched{Conn: remote, timeout: timeout, paths: neededFiles(cluster, conn), done: make(chan struct{})}
+		p := &prefetched{Conn: remote, timeout: timeout, paths: needed[conn.String()], done: make(chan struct{})}
 		go func() {
 			defer close(p.done)
 			p.files, p.err = readFiles(ctx, remote, p.paths)
@@ -39,21 +40,20 @@ func Prefetch(connect machine.ConnectFunc, cluster *config.File, timeout time.Du
 	}
 }
 
-// neededFiles returns the files that the checks read on a host.
-func neededFiles(cluster *config.File, conn config.Connection) []string {
+// neededFiles returns the files that the checks read, by the host's connection.
+func neededFiles(cluster *config.File) map[string][]string {
+	needed := map[string][]string{}
+	for _, h := range cluster.LoadBalancer.Hosts {
+		needed[h.Conn.String()] = []string{cluster.LoadBalancer.ConfigPath, haproxy.DefaultClientFile}
+	}
 	for _, h := range cluster.Cluster.Controllers() {
-		if h.Conn.String() == conn.String() {
-			pki := path.Join(h.DataDirOrDefault(), "pki")
-			return []string{
-				k0s.ConfigPath, pki + "/ca.crt", pki + "/admin.conf", pki + "/server.crt",
-				pki + "/etcd/ca.crt", pki + "/etcd/peer.crt", pki + "/apiserver-etcd-client.crt", pki + "/apiserver-etcd-client.key",
-			}
+		pki := path.Join(h.DataDirOrDefault(), "pki")
+		needed[h.Conn.String()] = []string{
+			k0s.ConfigPath, pki + "/ca.crt", pki + "/admin.conf", pki + "/server.crt",
+			pki + "/etcd/ca.crt", pki + "/etcd/peer.crt", pki + "/apiserver-etcd-client.crt", pki + "/apiserver-etcd-client.key",
 		}
 	}
-	if slices.ContainsFunc(cluster.Cluster.Workers(), func(h *config.HostEntry) bool { return h.Conn.String() == conn.String() }) {
-		return nil
-	}
-	return []string{cluster.LoadBalancer.ConfigPath, haproxy.DefaultClientFile}
+	return needed
 }
 
 // prefetched is a host whose files are being read.

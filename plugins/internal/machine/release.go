@@ -127,9 +127,12 @@ func (r *Release) originOf(m *Machine) origin { return originOf(m, r.version, r.
 // on the same architecture. A worker is never the source, because it would become root on the other host.
 func (r *Release) donor(m *Machine) *Machine {
 	for _, other := range r.hosts {
+		if other.New { // it may be getting its own binary right now
+			continue
+		}
 		runs := other.ControllerVersion != "" && k0s.SameVersion(other.ControllerVersion, r.version)
 		has := other.Facts.K0sPath != "" && k0s.SameVersion(other.Facts.K0sVersion, r.version) && !other.wrongK0s
-		if runs && has && !other.New && other.Facts.Arch == m.Facts.Arch {
+		if runs && has && other.Facts.Arch == m.Facts.Arch {
 			return other
 		}
 	}

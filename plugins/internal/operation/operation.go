@@ -102,10 +102,11 @@ func New(o *Options, command string, settings *machine.Settings, connect control
 
 // Inspect connects to all hosts and collects their state.
 func (op *Operation) Inspect(ctx context.Context) error {
+	workers := op.Options.Cluster.Cluster.Workers() // inspecting a controller can set its role
 	var inspecting sync.WaitGroup
 	inspecting.Go(func() { op.ControlPlane.Inspect(ctx) })
 	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
-	inspecting.Go(func() { op.InspectWorkers(ctx, op.Options.Cluster.Cluster.Workers()) })
+	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
 	inspecting.Wait()
 	if ctx.Err() != nil {
 		return ctx.Err()

@@ -98,7 +98,7 @@ func (l *removal) checkPair(cp *controlplane.ControlPlane) error {
 func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation, s etcd.State) []error {
 	op.LoadBalancer.TolerateFailed(ctx)
 	problems := append(l.checkRemaining(ctx, op.ControlPlane, s), l.checkHost(ctx, op)...)
-	problems = append(problems, loadbalancer.CheckForwarding(ctx, op.ControlPlane)...)
+	problems = append(problems, op.LoadBalancer.CheckRemoval(ctx)...)
 	servers := loadbalancer.With(op.ControlPlane.ReservedServers, l.stillServing()...)
 	return append(problems, op.LoadBalancer.CheckRunning(ctx, op.ControlPlane.CA(), servers)...)
 }

@@ -81,7 +81,7 @@ func removeBackups(title string, l *removal) step.Step {
 
 // removeFromLoadBalancer removes the controller's servers from the load balancer.
 func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *controlplane.ControlPlane, l *removal) step.Step {
-	s := loadbalancer.Remove(title, lb, cp, l.target(), cp.ReservedServers)
+	s := lb.Remove(title, l.target(), cp.ReservedServers)
 	if len(lb.Hosts) == 0 {
 		return s
 	}

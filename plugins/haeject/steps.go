@@ -6,7 +6,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -21,7 +20,7 @@ func steps(op *operation.Operation, l *removal) []step.Step {
 		checkQuorum("Check that removal is safe", cp, l),
 		snapshot("Take an etcd snapshot", cp, l),
 		annotate("Mark the controller for removal", cp, l),
-		loadbalancer.Drain("Stop sending traffic to the controller", lb, cp, l.target()),
+		lb.Drain("Stop sending traffic to the controller", l.target()),
 		moveLeader("Transfer etcd leadership", cp, l),
 		drainNode("Drain the Node", cp, l),
 		awaitQuiet("Wait for new connections to stop", lb, l),

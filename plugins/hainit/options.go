@@ -13,7 +13,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
@@ -103,8 +102,10 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 	}
 	problems = append(problems, lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))...)
 	problems = append(problems, op.CheckRoutes(ctx)...)
-	problems = append(problems, checkAddress(ctx, cp, lb, op.Hosts())...)
-	problems = append(problems, loadbalancer.CheckPorts(ctx, cp, op.Hosts(), false)...)
+	if len(cp.Controllers) > 0 {
+		problems = append(problems, lb.CheckAddress(ctx, op.Hosts())...)
+	}
+	problems = append(problems, lb.CheckPorts(ctx, op.Hosts(), false)...)
 	problems = append(problems, k.check(cp)...)
 	syncer, found := syncerinstall.Check(ctx, cp, lb, op.Hosts())
 	problems = append(problems, found...)

@@ -87,7 +87,7 @@ func (o *Options) collect(ctx context.Context) (*state, error) {
 	connecting.Wait()
 	defer machine.Close(workers, unreachable)
 	o.VerifyDiscovered(ctx, cp, lb)
-	loadbalancer.Locate(ctx, cp)
+	lb.Locate(ctx, cp)
 	asking, cancel := context.WithTimeoutCause(ctx, o.Timeout/2, fmt.Errorf("no response within %s", o.Timeout/2))
 	defer cancel()
 	s.ask(asking, cp, lb, o.UserAPI())

@@ -15,7 +15,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -27,7 +26,7 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
-	problems := append(loadbalancer.CheckPorts(ctx, cp, nil, true), operation.CheckWorkers(cp, op.Workers)...)
+	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(cp, op.Workers)...)
 	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
 	problems = append(problems, machine.Problems(err)...)
 	chooseWorkers(op, d)

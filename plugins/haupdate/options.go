@@ -10,11 +10,11 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -70,7 +70,7 @@ func (o *Options) Run(ctx context.Context) error {
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
-			fmt.Fprintf(confirmer.Out, "%s\n%s", d, consequences(d, op.LoadBalancer.Config, o.DrainFlags))
+			fmt.Fprintf(confirmer.Out, "%s\n%s", d, consequences(d, op.LoadBalancer, o.DrainFlags))
 			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
 		})
 	}
@@ -83,17 +83,15 @@ func (o *Options) Run(ctx context.Context) error {
 }
 
 // consequences describes what restarts, and what clients notice.
-func consequences(d *drift.Drift, lb *config.LoadBalancer, drain operation.DrainFlags) string {
+func consequences(d *drift.Drift, lb loadbalancer.Kind, drain operation.DrainFlags) string {
 	const each = "This restarts k0s on one controller after the other"
 	var text string
 	switch {
 	case len(drift.Changed(d.Controllers)) == 0:
 	case etcd.Tolerates(len(d.Controllers)) == 0:
 		text = "This restarts k0s. With " + cli.Count(len(d.Controllers), "controller") + ", the API is down for a few seconds at each restart.\n"
-	case lb.None:
-		text = each + ". kubectl can't connect while its controller restarts.\n"
-	case len(lb.Hosts) == 0 && lb.Command == "":
-		text = each + ". A few requests can fail, because the command can't drain them.\n"
+	case lb.RestartEffect() != "":
+		text = each + ". " + lb.RestartEffect() + "\n"
 	default:
 		text = each + ", while clients use the others.\n"
 	}

@@ -90,8 +90,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 	return plan, "", nil
 }
 
-// CheckAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to assign it, assigned is false.
-func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, problems []error) {
+// checkVirtualAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to assign it, assigned is false.
+func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool, problems []error) {
 	plan, reason, err := lb.planAddress(ctx)
 	if err != nil || reason != "" {
 		return err != nil, machine.Problems(err)
@@ -107,16 +107,16 @@ func (lb *LoadBalancer) CheckAddress(ctx context.Context) (assigned bool, proble
 		return h.checkPackage(ctx, keepalivedPackage)
 	}))
 	if !slices.ContainsFunc(plan, func(a assignment) bool { return !a.isNew() }) { // otherwise, the others have it
-		if err := CheckUnused(ctx, lb.Hosts[0].Conn, plan[0].after.Address.Addr(), lb.Config.Ports.KubeAPI); err != nil {
+		if err := checkUnused(ctx, lb.Hosts[0].Conn, plan[0].after.Address.Addr(), lb.Config.Ports.KubeAPI); err != nil {
 			problems = append(problems, err)
 		}
 	}
 	return true, problems
 }
 
-// CheckUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask for its hardware
+// checkUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask for its hardware
 // address.
-func CheckUnused(ctx context.Context, from machine.Conn, address netip.Addr, port int) error {
+func checkUnused(ctx context.Context, from machine.Conn, address netip.Addr, port int) error {
 	// Forget an old answer.
 	if _, err := from.Output(ctx, shell.Format("ip neigh flush to %s", address), nil); err != nil {
 		return err

@@ -19,8 +19,8 @@ func twoBalancers(t *testing.T, address string) *machinetest.World {
 	return w
 }
 
-// TestCheckAddress checks which addresses kubectl-ha assigns, and which it refuses or leaves alone.
-func TestCheckAddress(t *testing.T) {
+// TestCheckVirtualAddress checks which addresses kubectl-ha assigns, and which it refuses or leaves alone.
+func TestCheckVirtualAddress(t *testing.T) {
 	const free = "10.10.4.100"
 	answer := func(prefix, output string) func(w *machinetest.World) {
 		return func(w *machinetest.World) {
@@ -60,7 +60,7 @@ func TestCheckAddress(t *testing.T) {
 			if c.change != nil {
 				c.change(w)
 			}
-			assigned, problems := balanced(t, w).CheckAddress(t.Context())
+			assigned, problems := balanced(t, w).checkVirtualAddress(t.Context())
 			if assigned != c.assigned {
 				t.Errorf("assigned: %t", assigned)
 			}

@@ -64,12 +64,12 @@ func (lb *LoadBalancer) detailEach(what string) func(context.Context) ([]string,
 	}
 }
 
-// drainHAProxy stops new connections to a controller in every HAProxy. If a backend has no other server, the error is a cli.RefusedError.
-func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
+func (k haProxy) Drain(title string, t Target) step.Step {
+	lb := k.lb
 	var mu sync.Mutex
 	var drained []*HAProxyMachine // where this run drained the controller
-	return lb.onHosts(step.Step{
-		ID:     "drain-load-balancer",
+	return step.Step{
+		ID:     drainID,
 		Title:  title,
 		Skip:   lb.skipUnless(t, "already drained", haproxy.Ready),
 		Detail: lb.detailEach("drain " + t.Name),
@@ -96,7 +96,7 @@ func drainHAProxy(title string, lb *LoadBalancer, t Target) step.Step {
 				return lb.undrain(ctx, h, t)
 			})
 		},
-	})
+	}
 }
 
 func (lb *LoadBalancer) undrain(ctx context.Context, h *HAProxyMachine, t Target) error {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -15,12 +14,25 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
-// kubectl-ha can't change a load balancer that the user manages, such as a cloud provider's. So it runs the user's program or tells the
-// user what to change, and checks the effect.
+// external is a load balancer that the user manages, such as a cloud provider's. kubectl-ha can't change it. So it runs
+// the user's program or tells the user what to change, and checks the effect.
+type external struct{ unmanaged }
 
-// addExternally adds the active servers to the load balancer, and waits until it forwards every port to them.
-func addExternally(id, title string, cp *controlplane.ControlPlane, servers Servers) step.Step {
-	lb := cp.File.LoadBalancer
+// manual reports whether there's no program, so that the user makes the changes.
+func (k external) manual() bool { return k.lb.Command == "" }
+
+// change runs the user's program. If there's none, it shows the request to the user.
+func (k external) change(ctx context.Context, verb string, servers []haproxy.BackendServer, request string) error {
+	if k.manual() {
+		k.cp.Report.Info(request)
+		return nil
+	}
+	return k.run(ctx, verb, servers)
+}
+
+// Add also waits until the load balancer forwards every port to the servers.
+func (k external) Add(id, title string, servers, _ Servers) step.Step {
+	cp, lb := k.cp, k.lb
 	// missing returns the servers that the load balancer doesn't forward to. Only the active ones are running.
 	missing := func(ctx context.Context) (all, active []haproxy.BackendServer) {
 		list, _ := servers()
@@ -47,15 +59,14 @@ func addExternally(id, title string, cp *controlplane.ControlPlane, servers Serv
 		},
 		Detail: func(ctx context.Context) ([]string, error) {
 			_, active := missing(ctx)
-			return detail(lb, "add", active), ctx.Err()
+			return k.detail("add", active), ctx.Err()
 		},
 		Run: func(ctx context.Context) error {
 			all, active := missing(ctx)
-			if lb.Command == "" { // add all at once, because its health checks keep traffic away from those that don't run yet
-				cp.Report.Info(fmt.Sprintf("Add %s to the load balancer %s for the %s, if it doesn't have them yet.", describe(all), lb.Address,
-					health.PortList(lb.Ports.List())))
-			}
-			if err := runCommand(ctx, cp.Settings, lb, "add", active); err != nil {
+			// The user can add all at once, because health checks keep traffic away from those that don't run yet.
+			request := fmt.Sprintf("Add %s to the load balancer %s for the %s, if it doesn't have them yet.",
+				describe(all), lb.Address, health.PortList(lb.Ports.List()))
+			if err := k.change(ctx, "add", active, request); err != nil {
 				return err
 			}
 			return awaitForwarding(ctx, cp, active)
@@ -91,32 +102,30 @@ func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers
 	})
 }
 
-// drainExternally stops new connections from the load balancer to a controller. It refuses to do that if no other controller would remain.
-func drainExternally(title string, cp *controlplane.ControlPlane, t Target) step.Step {
-	lb := cp.File.LoadBalancer
+func (k external) Drain(title string, t Target) step.Step {
+	cp, lb := k.cp, k.lb
 	began := false
 	return step.Step{
-		ID:    "drain-load-balancer",
+		ID:    drainID,
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			switch {
 			case len(t.Servers) == 0:
 				return "already removed", nil
-			case lb.Command == "" && !receives(ctx, cp, t):
+			case k.manual() && !receives(ctx, cp, t):
 				return "it receives no connections", ctx.Err()
 			}
 			return "", nil
 		},
-		Detail: func(context.Context) ([]string, error) { return detail(lb, "drain", t.Servers), nil },
+		Detail: func(context.Context) ([]string, error) { return k.detail("drain", t.Servers), nil },
 		Run: func(ctx context.Context) error {
-			if problems := CheckForwarding(ctx, cp); len(problems) > 0 {
+			if problems := k.CheckRemoval(ctx); len(problems) > 0 {
 				return cli.Refuse("refused to drain %s:\n%w", t.Name, problems[0])
 			}
 			began = true
-			if lb.Command == "" {
-				cp.Report.Info(fmt.Sprintf("Drain %s in the load balancer %s, or remove it there.", describe(t.Servers), lb.Address))
-			}
-			if err := runCommand(ctx, cp.Settings, lb, "drain", t.Servers); err != nil {
+			request := fmt.Sprintf("Drain %s in the load balancer %s, or remove it there.",
+				describe(t.Servers), lb.Address)
+			if err := k.change(ctx, "drain", t.Servers, request); err != nil {
 				return err
 			}
 			return awaitDrained(ctx, cp, t)
@@ -125,10 +134,12 @@ func drainExternally(title string, cp *controlplane.ControlPlane, t Target) step
 			if !began {
 				return nil
 			}
-			if lb.Command == "" {
-				cp.Report.Warn(fmt.Sprintf("%s wasn't removed from the control plane: add it to the load balancer %s again", t.Name, lb.Address))
+			if !k.manual() {
+				return k.run(ctx, "add", t.Servers)
 			}
-			return runCommand(ctx, cp.Settings, lb, "add", t.Servers)
+			cp.Report.Warn(fmt.Sprintf("%s wasn't removed from the control plane: add it to the load balancer %s again",
+				t.Name, lb.Address))
+			return nil
 		},
 	}
 }
@@ -158,11 +169,9 @@ func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t Target) 
 	return err
 }
 
-// removeExternally removes a controller from the load balancer.
-func removeExternally(title string, cp *controlplane.ControlPlane, t Target) step.Step {
-	lb := cp.File.LoadBalancer
+func (k external) Remove(title string, t Target, _ Servers) step.Step {
 	return step.Step{
-		ID:    "remove-from-load-balancer",
+		ID:    removeID,
 		Title: title,
 		Skip: func(context.Context) (string, error) {
 			if len(t.Servers) == 0 {
@@ -170,25 +179,25 @@ func removeExternally(title string, cp *controlplane.ControlPlane, t Target) ste
 			}
 			return "", nil
 		},
-		Detail: func(context.Context) ([]string, error) { return detail(lb, "remove", t.Servers), nil },
+		Detail: func(context.Context) ([]string, error) { return k.detail("remove", t.Servers), nil },
 		Run: func(ctx context.Context) error {
-			if lb.Command == "" { // connections can't show this, because the controller no longer accepts any
-				cp.Report.Info(fmt.Sprintf("If the load balancer %s still has %s, remove it there.", lb.Address, describe(t.Servers)))
-			}
-			return runCommand(ctx, cp.Settings, lb, "remove", t.Servers)
+			// Connections can't show the effect, because the controller no longer accepts any.
+			request := fmt.Sprintf("If the load balancer %s still has %s, remove it there.",
+				k.lb.Address, describe(t.Servers))
+			return k.change(ctx, "remove", t.Servers, request)
 		},
 	}
 }
 
 // detail describes for a dry run what the user's program does, or what the user has to do.
-func detail(lb *config.LoadBalancer, action string, servers []haproxy.BackendServer) []string {
+func (k external) detail(verb string, servers []haproxy.BackendServer) []string {
 	var lines []string
 	for _, s := range servers {
-		if lb.Command == "" {
-			lines = append(lines, fmt.Sprintf("%s %s in the load balancer %s yourself", action, describe([]haproxy.BackendServer{s}), lb.Address))
-		} else {
-			lines = append(lines, "run "+strings.Join(arguments(lb, action, s), " "))
+		line := "run " + strings.Join(k.arguments(verb, s), " ")
+		if k.manual() {
+			line = fmt.Sprintf("%s %s (%s) in the load balancer %s yourself", verb, s.Name, s.Address, k.lb.Address)
 		}
+		lines = append(lines, line)
 	}
 	return lines
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os/exec"
 	"slices"
 	"strconv"
 	"sync"
@@ -12,27 +11,17 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// CheckPorts returns an error for each new host that can't use all ports of the load balancer, and one if the user's program can't run. If
-// running is set, a controller has to respond on every port. CheckPorts also returns an error if the file lacks the cluster's load balancer.
-//
-// Otherwise, no controller is behind the load balancer yet. Then some load balancers refuse all connections. So a port is only a problem if
-// others accept connections.
-func CheckPorts(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine, running bool) []error {
-	lb := cp.File.LoadBalancer
-	problems := checkForgotten(ctx, cp)
-	if !lb.External() || len(problems) > 0 {
+// CheckPorts returns an error for each new host that can't use all ports. As long as no controller is running, some
+// load balancers refuse all connections. Then a port is only a problem if others accept connections.
+func (k external) CheckPorts(ctx context.Context, hosts []*machine.Machine, running bool) []error {
+	cp, lb := k.cp, k.lb
+	if problems := checkForgotten(ctx, cp); len(problems) > 0 {
 		return problems
 	}
-	if lb.Command != "" {
-		if _, err := exec.LookPath(lb.Command); err != nil {
-			problems = append(problems, fmt.Errorf("spec.command of the LoadBalancer: %w: correct the path, or make the file executable", err))
-		}
-	}
-	return append(problems, machine.Problems(machine.Each(ctx, machine.FilterNew(hosts), cp.Parallel,
+	return machine.Problems(machine.Each(ctx, machine.FilterNew(hosts), cp.Parallel,
 		func(ctx context.Context, m *machine.Machine) error {
 			needed := lb.Ports.List()
 			if !m.Entry.IsController() {
@@ -50,7 +39,7 @@ func CheckPorts(ctx context.Context, cp *controlplane.ControlPlane, hosts []*mac
 			}
 			return fmt.Errorf("the load balancer %s doesn't forward %s to the controllers: add the port to it, and check the firewalls "+
 				"between it and this host", lb.Address, health.PortList(closed))
-		}))...)
+		}))
 }
 
 // opens reports whether the load balancer accepts a connection from a host. If served is set, a controller has to respond, too.
@@ -71,14 +60,10 @@ func opens(ctx context.Context, from machine.Conn, lb *config.LoadBalancer, port
 	return conn.Close() == nil
 }
 
-// CheckForwarding returns an error if clients would lose the API without the controllers that leave: if the load balancer doesn't forward
-// every port to at least one of the controllers in cp, or if its address belongs to one that leaves.
-func CheckForwarding(ctx context.Context, cp *controlplane.ControlPlane) []error {
-	lb := cp.File.LoadBalancer
-	if lb.OnControllers {
-		return checkOwner(ctx, cp)
-	}
-	if problems := checkForgotten(ctx, cp); !lb.External() || len(problems) > 0 {
+// CheckRemoval returns an error unless the load balancer forwards every port to one of the remaining controllers.
+func (k external) CheckRemoval(ctx context.Context) []error {
+	cp, lb := k.cp, k.lb
+	if problems := checkForgotten(ctx, cp); len(problems) > 0 {
 		return problems
 	}
 	servers, _ := cp.MemberServers()

@@ -133,9 +133,10 @@ func (w *world) dial(_, address string) (net.Conn, error) {
 	return near, nil
 }
 
-func (w *world) target(i int) Target {
-	m := w.cp.Controllers[i]
-	return Target{Name: m.Name(), Servers: []haproxy.BackendServer{{Name: m.Name(), Address: m.Address}}}
+func kindOf(t *testing.T, cp *controlplane.ControlPlane) Kind {
+	lb := New(cp.Settings, cp.File.LoadBalancer)
+	lb.Locate(t.Context(), cp)
+	return lb.Kind
 }
 
 // onOutput is a writer that calls a function, like a user who reacts to a message.
@@ -154,7 +155,7 @@ func TestAdd(t *testing.T) {
 			if !manual {
 				w.withProgram(t, program)
 			}
-			s := addExternally("add", "", w.cp, w.cp.AllServers)
+			s := kindOf(t, w.cp).Add("add", "", w.cp.AllServers, nil)
 			if reason, err := s.Skip(t.Context()); reason != "" || err != nil {
 				t.Fatalf("skipped: %s, %v", reason, err)
 			}
@@ -200,7 +201,7 @@ func TestAddFails(t *testing.T) {
 			w.Settings.Timeout = 2 * time.Second
 			w.withProgram(t, c.program)
 			c.change(w)
-			err := addExternally("add", "", w.cp, w.cp.AllServers).Run(t.Context())
+			err := kindOf(t, w.cp).Add("add", "", w.cp.AllServers, nil).Run(t.Context())
 			for _, want := range c.want {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q", err, want)
@@ -228,8 +229,8 @@ func TestDrainAndRemove(t *testing.T) {
 				time.AfterFunc(time.Second, func() { w.change(t, "remove", all[2]) })
 			}
 			began := time.Now()
-			drain := Drain("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, w.target(2))
-			for _, run := range []func(context.Context) error{drain.Run, Remove("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, w.target(2), nil).Run} {
+			drain := kindOf(t, w.cp).Drain("", targetOf(w.cp.Controllers[2]))
+			for _, run := range []func(context.Context) error{drain.Run, kindOf(t, w.cp).Remove("", targetOf(w.cp.Controllers[2]), nil).Run} {
 				if err := run(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -261,7 +262,7 @@ func TestDrainKeepsTheLastServer(t *testing.T) {
 		m.Voter = true
 	}
 	leaving := Target{Name: "cp3", Servers: []haproxy.BackendServer{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
-	drain := Drain("", New(w.cp.Settings, w.cp.File.LoadBalancer), w.cp, leaving)
+	drain := kindOf(t, w.cp).Drain("", leaving)
 	if err := drain.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "doesn't forward ports 6443, 8132 and 9443 to any of the other") {
 		t.Errorf("got %v", err)
 	}
@@ -291,7 +292,7 @@ func TestCheck(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			c.change(t, w)
-			machinetest.ExpectProblems(t, CheckPorts(t.Context(), w.cp, w.cp.Machines(), c.running), c.want...)
+			machinetest.ExpectProblems(t, kindOf(t, w.cp).CheckPorts(t.Context(), w.cp.Machines(), c.running), c.want...)
 		})
 	}
 }

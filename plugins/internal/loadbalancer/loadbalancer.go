@@ -1,5 +1,5 @@
 // Package loadbalancer works on what's in front of the controllers: HAProxy, a load balancer that the user manages, or an address that moves
-// between the controllers. The steps in steps.go work with all of them.
+// between the controllers. Kind hides the differences.
 package loadbalancer
 
 import (
@@ -20,6 +20,7 @@ import (
 // LoadBalancer is the LoadBalancer document and the state of its hosts.
 type LoadBalancer struct {
 	*machine.Settings
+	Kind        // set by Locate
 	Config      *config.LoadBalancer
 	Hosts       []*HAProxyMachine // that could be inspected
 	Unreachable []*HAProxyMachine
@@ -40,7 +41,7 @@ type HAProxyMachine struct {
 	renew     bool              // that certificate expires soon
 	failed    atomic.Bool       // the run continues without it, see TolerateFailed
 
-	needsKeepalived bool // for the virtual address; set by CheckAddress
+	needsKeepalived bool // for the virtual address; set by checkVirtualAddress
 }
 
 // At adds the host to an error that doesn't name it yet.
@@ -59,7 +60,7 @@ func New(settings *machine.Settings, file *config.LoadBalancer) *LoadBalancer {
 func (lb *LoadBalancer) onHosts(s step.Step) step.Step {
 	return s.SkipIf(func() string {
 		if len(lb.Config.Hosts) == 0 {
-			return "there's no HAProxy host"
+			return noHAProxy
 		}
 		return ""
 	})

@@ -19,9 +19,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Locate finds out where the address leads that clients use, if it isn't the one of an HAProxy host. Call it after the controllers were
-// inspected.
-func Locate(ctx context.Context, cp *controlplane.ControlPlane) {
+// findAddress finds out where the address leads that clients use, if it isn't the one of an HAProxy host.
+func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 	lb := cp.File.LoadBalancer
 	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" { // the file doesn't say how the cluster really runs
 		lb.None, lb.Address = false, cp.Seed.Config.ExternalAddress()
@@ -50,7 +49,7 @@ func Locate(ctx context.Context, cp *controlplane.ControlPlane) {
 		cp.SetSeed(cp.Seed)
 	default:
 		// If no machine has the address, keepalived or kube-vip hasn't assigned it yet. A load balancer would have it.
-		lb.OnControllers = lost >= 0 || inNetwork(from, found[0]) && CheckUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
+		lb.OnControllers = lost >= 0 || inNetwork(from, found[0]) && checkUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
 	}
 }
 
@@ -64,10 +63,14 @@ func inNetwork(m *controlplane.Controller, address netip.Addr) bool {
 	return false
 }
 
-// awaitAddress waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running. Controllers join
+// onControllers is an address that the user's keepalived or kube-vip moves between the controllers, or the own address
+// of one of them.
+type onControllers struct{ unmanaged }
+
+// Add waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running. Controllers join
 // without it, but workers and clients need it.
-func awaitAddress(id string, cp *controlplane.ControlPlane, servers Servers) step.Step {
-	lb := cp.File.LoadBalancer
+func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
+	cp, lb := k.cp, k.lb
 	return step.Step{
 		ID:    id,
 		Title: "Wait for the virtual address",
@@ -114,13 +117,13 @@ func awaitMove(ctx context.Context, cp *controlplane.ControlPlane) error {
 	return cp.Await(ctx, "another controller has the address "+lb.Address, func(ctx context.Context) error { return responds(ctx, cp) })
 }
 
-// moveAddress stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
+// Drain stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
 // come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
-func moveAddress(cp *controlplane.ControlPlane, t Target) step.Step {
-	lb, m := cp.File.LoadBalancer, leaving(cp, t)
+func (k onControllers) Drain(_ string, t Target) step.Step {
+	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	stopped := false
 	return step.Step{
-		ID:    "drain-load-balancer",
+		ID:    drainID,
 		Title: "Move the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
 			if m == nil {
@@ -154,6 +157,27 @@ func moveAddress(cp *controlplane.ControlPlane, t Target) step.Step {
 	}
 }
 
+// pause stops the user's keepalived on the controller, so that another one gets the address. The service stays enabled,
+// so the next run starts it after an interruption.
+func (k onControllers) pause(m *controlplane.Controller) (run, undo action) {
+	service, assigns := m.Conn.Service(keepalivedService), false
+	run = func(ctx context.Context) (err error) {
+		if assigns, err = keepalivedAssigns(ctx, m, k.lb.Address); err != nil || !assigns {
+			return m.At(err)
+		}
+		if err := service.Stop(ctx); err != nil {
+			return m.At(err)
+		}
+		return awaitMove(ctx, k.cp)
+	}
+	return run, func(ctx context.Context) error {
+		if !assigns {
+			return nil
+		}
+		return m.At(service.Start(ctx))
+	}
+}
+
 // keepalivedAssigns reports whether the host's own keepalived is running, or starts at boot, and can assign the address.
 func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address string) (bool, error) {
 	found, err := machine.Resolve(ctx, m.Conn, address)
@@ -166,11 +190,11 @@ func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address 
 	return slices.ContainsFunc(found, func(a netip.Addr) bool { return keepalived.Assigns([]byte(text), a) }), err
 }
 
-// dropAddress removes the address from a controller that has left, if it's still there. That happens if what assigned it was killed.
-func dropAddress(cp *controlplane.ControlPlane, t Target) step.Step {
-	lb, m := cp.File.LoadBalancer, leaving(cp, t)
+// Remove removes the address from a controller that has left, if it's still there. That happens if what assigned it was killed.
+func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
+	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	return step.Step{
-		ID:    "remove-from-load-balancer",
+		ID:    removeID,
 		Title: "Release the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
 			if m == nil || len(cp.HoldersAmong(ctx, []*controlplane.Controller{m})) > 0 {
@@ -213,9 +237,9 @@ func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 	return nil
 }
 
-// checkOwner returns an error if the address belongs to a running controller that leaves, and can't move to another one.
-func checkOwner(ctx context.Context, cp *controlplane.ControlPlane) []error {
-	lb := cp.File.LoadBalancer
+// CheckRemoval returns an error if the address belongs to a running controller that leaves, and can't move to another one.
+func (k onControllers) CheckRemoval(ctx context.Context) []error {
+	cp, lb := k.cp, k.lb
 	for _, m := range cp.Inspected() {
 		if slices.Contains(cp.Controllers, m) {
 			continue
@@ -230,36 +254,4 @@ func checkOwner(ctx context.Context, cp *controlplane.ControlPlane) []error {
 		}
 	}
 	return nil
-}
-
-// checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load balancer. Then the command
-// would leave HAProxy as it is.
-func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error {
-	lb := cp.File.LoadBalancer
-	if lb.Line > 0 || lb.CPLB || len(lb.Hosts) > 0 {
-		return nil
-	}
-	k, err := cp.API(ctx)
-	if errors.Is(err, controlplane.ErrNotRunning) {
-		return nil
-	}
-	var text string
-	if err == nil {
-		err = cp.AwaitStart(ctx, "the API responds", func(ctx context.Context) (err error) {
-			text, err = k.Note(ctx)
-			return err
-		})
-	}
-	if err != nil {
-		return []error{err}
-	}
-	before, err := config.ParseConfigMap("", []byte(text))
-	if err != nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 { // an invalid one is replaced later
-		return nil
-	}
-	flags := ""
-	for _, h := range before.LoadBalancer.Hosts {
-		flags += " --lb " + h.Conn.String()
-	}
-	return []error{fmt.Errorf("the cluster uses HAProxy, but the cluster file has no load balancer: add%s", flags)}
 }

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -28,7 +29,7 @@ func located(t *testing.T, address string, change func(w *machinetest.World)) (*
 	change(w)
 	cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
 	cp.Inspect(t.Context())
-	Locate(t.Context(), cp)
+	findAddress(t.Context(), cp)
 	return w, cp
 }
 
@@ -66,25 +67,17 @@ func TestLocate(t *testing.T) {
 		}, "external", virtual},
 		"virtual address on a controller": {virtual, func(w *machinetest.World) {
 			w.Hosts["10.10.1.2"].State.Addresses = append(w.Hosts["10.10.1.2"].State.Addresses, netip.MustParseAddr(virtual))
-		}, "controllers", virtual},
-		"virtual address that no machine has yet": {virtual, inNetwork, "controllers", virtual},
+		}, "onControllers", virtual},
+		"virtual address that no machine has yet": {virtual, inNetwork, "onControllers", virtual},
 		"name of a controller": {"api.example", func(w *machinetest.World) {
 			answers(w.Hosts[first], "getent ahosts api.example", "10.10.1.2       STREAM api.example")
-		}, "controllers", "api.example"},
-		"address of the first controller":               {first, func(*machinetest.World) {}, "controllers", first},
+		}, "onControllers", "api.example"},
+		"address of the first controller":               {first, func(*machinetest.World) {}, "onControllers", first},
 		"address of a controller that can't be reached": {first, func(w *machinetest.World) { delete(w.Hosts, first) }, "none", "10.10.1.2"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, cp := located(t, c.address, c.change)
-			lb, kind := cp.File.LoadBalancer, ""
-			switch {
-			case lb.None:
-				kind = "none"
-			case lb.OnControllers:
-				kind = "controllers"
-			case lb.External():
-				kind = "external"
-			}
+			kind, lb := reflect.TypeOf(kindOf(t, cp)).Name(), cp.File.LoadBalancer
 			if kind != c.kind || lb.Address != c.want {
 				t.Errorf("got %s at %s, want %s at %s", kind, lb.Address, c.kind, c.want)
 			}
@@ -109,7 +102,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
 			cp.Exclude(w.File.Cluster.Hosts[0])
-			s := Drain("", New(cp.Settings, cp.File.LoadBalancer), cp, Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
+			s := kindOf(t, cp).Drain("", Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
 			if err != nil || (reason == "") != (c.want != "") {
@@ -137,9 +130,9 @@ func TestOwnerOfTheAddressStays(t *testing.T) {
 		w, cp := located(t, address, func(w *machinetest.World) {
 			w.Hosts[first].State.Addresses = append(w.Hosts[first].State.Addresses, netip.MustParseAddr(virtual))
 		})
-		machinetest.ExpectProblems(t, CheckForwarding(t.Context(), cp))
+		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()))
 		cp.Exclude(w.File.Cluster.Hosts[0])
-		machinetest.ExpectProblems(t, CheckForwarding(t.Context(), cp), want...)
+		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()), want...)
 	}
 }
 
@@ -166,7 +159,7 @@ func TestForgottenLoadBalancer(t *testing.T) {
 			api := &kube.Cluster{Client: fake.NewClientset(note)}
 			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
 			cp.Inspect(t.Context())
-			machinetest.ExpectProblems(t, CheckPorts(t.Context(), cp, nil, true), c.want...)
+			machinetest.ExpectProblems(t, kindOf(t, cp).CheckPorts(t.Context(), nil, true), c.want...)
 		})
 	}
 }

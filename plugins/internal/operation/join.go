@@ -43,7 +43,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 		found = lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.MemberServers))
 	}
 	problems = append(problems, found...)
-	problems = append(problems, loadbalancer.CheckPorts(ctx, cp, cp.Machines(), true)...)
+	problems = append(problems, lb.CheckPorts(ctx, cp.Machines(), true)...)
 	return j, append(problems, op.CheckRoutes(ctx)...)
 }
 
@@ -60,7 +60,7 @@ func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.B
 		syncerinstall.Allow("Let the syncer use the new controllers", cp, lb, join.Controllers),
 		controlplane.Join("Join the new controllers", cp),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
-		loadbalancer.Add("add-to-load-balancer", "Add them to the load balancer", lb, cp, after, before),
+		lb.Add("add-to-load-balancer", "Add them to the load balancer", after, before),
 		syncerinstall.LabelNodes("Label the Nodes for the syncer", cp),
 		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),

@@ -118,7 +118,7 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	if op.ControlPlane.Disables(controlplane.Konnectivity) {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
 	}
-	loadbalancer.Locate(ctx, op.ControlPlane)
+	op.LoadBalancer.Locate(ctx, op.ControlPlane)
 	op.copyKubeletDirs()
 	return op.checkKubeconfig(ctx)
 }

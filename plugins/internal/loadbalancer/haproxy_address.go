@@ -1,4 +1,4 @@
-package hainit
+package loadbalancer
 
 import (
 	"context"
@@ -14,34 +14,24 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// checkAddress returns an error if the load balancer's address doesn't lead to a load balancer. Otherwise, new controllers would
-// try to join until --timeout, and running ones would send pods to a dead address.
-func checkAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, hosts []*machine.Machine) []error {
-	if len(cp.Controllers) == 0 || len(lb.Unreachable) > 0 || lb.Config.None {
+func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []error {
+	lb, cp := k.lb, k.cp
+	if len(lb.Unreachable) > 0 {
 		return nil
 	}
-	first := cp.Controllers[0]
-	if address, err := netip.ParseAddr(lb.Config.Address); err == nil && lb.Config.CPLB && !cp.Existed() {
-		return machine.Problems(first.At(loadbalancer.CheckUnused(ctx, first.Conn, address, lb.Config.Ports.KubeAPI)))
-	}
-	if len(lb.Hosts) == 0 {
-		_, err := resolve(ctx, first.Conn, lb.Config.Address)
-		return machine.Problems(first.At(err))
-	}
-	if assigned, problems := lb.CheckAddress(ctx); assigned {
+	if assigned, problems := lb.checkVirtualAddress(ctx); assigned {
 		return problems
 	}
 	if len(machine.FilterNew(hosts)) == 0 && len(cp.MissingExternalAddress()) == 0 {
 		return nil // the hosts already use the address
 	}
 	address := lb.Config.Address
-	found, err := resolve(ctx, first.Conn, address)
+	found, err := resolve(ctx, cp.Controllers[0], address)
 	if err != nil {
-		return []error{first.At(err)}
+		return []error{err}
 	}
 	for _, h := range lb.Hosts {
 		held, err := holds(ctx, h, found)
@@ -58,7 +48,7 @@ func checkAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadba
 				"balancer host", address, m.Conn.Name())}
 		}
 	}
-	if slices.ContainsFunc(lb.Hosts, func(h *loadbalancer.HAProxyMachine) bool { return h.Facts.Firewalld }) {
+	if slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.Facts.Firewalld }) {
 		return nil // a later step opens the ports
 	}
 	// NAT may forward the address to a load balancer.
@@ -69,18 +59,9 @@ func checkAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadba
 	return nil
 }
 
-// resolve returns the IP addresses of the load balancer. It resolves a name on the host, because k0s does that, too.
-func resolve(ctx context.Context, conn machine.Conn, address string) ([]netip.Addr, error) {
-	found, err := machine.Resolve(ctx, conn, address)
-	if err != nil {
-		return nil, fmt.Errorf("resolving the load balancer's address %s: %w", address, err)
-	}
-	return found, nil
-}
-
 // holds reports whether the host has one of the addresses, or whether keepalived is configured to assign it. keepalived may only
 // do that once HAProxy runs.
-func holds(ctx context.Context, h *loadbalancer.HAProxyMachine, addresses []netip.Addr) (bool, error) {
+func holds(ctx context.Context, h *HAProxyMachine, addresses []netip.Addr) (bool, error) {
 	for _, address := range addresses {
 		if slices.Contains(h.Facts.Addresses, address) {
 			return true, nil
@@ -102,7 +83,7 @@ const listenCommand = "systemd-socket-activate --accept --inetd --listen=%s true
 // tryAddress connects from every controller to every port of the load balancer's address. If HAProxy doesn't listen on a port
 // yet, systemd listens there in the meantime. On hosts without systemd, that's not possible, so a refused connection counts as
 // success.
-func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) error {
+func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *LoadBalancer) error {
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	ctx, cancel := context.WithTimeout(ctx, min(tryTimeout, lb.Timeout))

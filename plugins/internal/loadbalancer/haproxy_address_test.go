@@ -1,4 +1,4 @@
-package hainit
+package loadbalancer
 
 import (
 	"errors"
@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
 func TestCheckAddress(t *testing.T) {
@@ -73,8 +74,10 @@ func TestCheckAddress(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.File.LoadBalancer.Address = c.address
 			c.change(w)
-			op := operationtest.New(t, w, nil, nil)
-			machinetest.ExpectProblems(t, checkAddress(t.Context(), op.ControlPlane, op.LoadBalancer, op.Hosts()), c.want...)
+			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
+			cp.Inspect(t.Context())
+			kind := haProxy{balanced(t, w), cp}
+			machinetest.ExpectProblems(t, kind.CheckAddress(t.Context(), cp.Machines()), c.want...)
 		})
 	}
 }

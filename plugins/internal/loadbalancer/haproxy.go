@@ -1,0 +1,44 @@
+package loadbalancer
+
+import (
+	"context"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// haProxy is HAProxy on hosts that kubectl-ha manages over SSH.
+type haProxy struct {
+	lb *LoadBalancer
+	cp *controlplane.ControlPlane
+}
+
+func (k haProxy) Add(id, title string, servers, before Servers) step.Step {
+	return Configure(id, title, k.lb, servers, before)
+}
+
+func (k haProxy) Remove(title string, _ Target, remaining Servers) step.Step {
+	return Configure(removeID, title, k.lb, remaining, nil)
+}
+
+// pause tries again and again to drain the controller. The only other one may just have restarted, and not have passed
+// its health checks yet.
+func (k haProxy) pause(m *controlplane.Controller) (run, undo action) {
+	lb, t := k.lb, targetOf(m)
+	run = func(ctx context.Context) error {
+		if err := lb.Await(ctx, "HAProxy can drain "+t.Name, k.Drain("", t).Run); err != nil {
+			return err
+		}
+		return AwaitQuiet("", lb, t).Run(ctx)
+	}
+	return run, func(ctx context.Context) error {
+		return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.undrain(ctx, h, t) })
+	}
+}
+
+func (haProxy) RestartEffect() string { return "" }
+
+// CheckPorts and CheckRemoval leave it to LoadBalancer.Check and CheckRunning, which ask HAProxy itself.
+func (haProxy) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }
+func (haProxy) CheckRemoval(context.Context) []error                         { return nil }

@@ -1,0 +1,99 @@
+package loadbalancer
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Kind is everything that depends on what's in front of the controllers. LoadBalancer.Locate chooses one.
+type Kind interface {
+	// Add makes the load balancer forward connections to the active servers. For before, see Configure.
+	Add(id, title string, servers, before Servers) step.Step
+	// Drain stops new connections to a controller that leaves. If no other controller would receive them, the error is
+	// a cli.RefusedError.
+	Drain(title string, t Target) step.Step
+	// Remove removes a controller from the load balancer.
+	Remove(title string, t Target, remaining Servers) step.Step
+
+	// pause returns the Run and Undo functions for LoadBalancer.Pause.
+	pause(m *controlplane.Controller) (run, undo action)
+	// RestartEffect says what clients notice while one of several controllers restarts. It's empty if they just use the
+	// others.
+	RestartEffect() string
+
+	// CheckAddress returns an error if the address doesn't lead to the load balancer. Otherwise, new controllers would
+	// try to join until --timeout, and running ones would send pods to a dead address. It needs a reachable controller.
+	CheckAddress(ctx context.Context, hosts []*machine.Machine) []error
+	// CheckPorts returns the reasons why the command or new hosts can't use a load balancer that has no HAProxy hosts.
+	// If running is set, a controller has to respond on every port.
+	CheckPorts(ctx context.Context, hosts []*machine.Machine, running bool) []error
+	// CheckRemoval returns an error if clients would lose the API without the controllers that leave.
+	CheckRemoval(ctx context.Context) []error
+}
+
+// The IDs of steps are the same for all kinds.
+const (
+	drainID  = "drain-load-balancer"
+	removeID = "remove-from-load-balancer"
+)
+
+type action = func(context.Context) error
+
+// Locate finds out which kind of load balancer it is. Call it after the controllers were inspected.
+func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlane) {
+	findAddress(ctx, cp)
+	base := unmanaged{cp, lb.Config}
+	switch {
+	case lb.Config.None:
+		lb.Kind = none{base}
+	case lb.Config.CPLB:
+		lb.Kind = cplb{base}
+	case lb.Config.OnControllers:
+		lb.Kind = onControllers{base}
+	case lb.Config.Command != "":
+		lb.Kind = scripted{external{base}}
+	case lb.Config.External():
+		lb.Kind = external{base}
+	default:
+		lb.Kind = haProxy{lb, cp}
+	}
+}
+
+// Pause returns a step that stops new connections to a controller that's about to restart. Its Undo sends traffic to
+// the controller again, even if an interrupted run has drained it. If the controller doesn't work then, health checks
+// keep traffic away from it.
+//
+// If it's the only controller, or if kubectl-ha can't change the load balancer, both do nothing.
+func (lb *LoadBalancer) Pause(title string, cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
+	run, undo := lb.pause(m)
+	if members, _ := cp.MemberServers(); len(members) == 1 {
+		run, undo = nothing, nothing
+	}
+	return step.Step{ID: "pause-traffic", Title: title, Run: run, Undo: func(ctx context.Context) error {
+		ctx, cancel := lb.WithTimeout(ctx)
+		defer cancel()
+		return undo(ctx)
+	}}
+}
+
+// WithoutTraffic calls f while a controller is paused.
+func (lb *LoadBalancer) WithoutTraffic(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
+	f action) error {
+	pause := lb.Pause("", cp, m)
+	err := pause.Run(ctx)
+	if err == nil {
+		err = f(ctx)
+	}
+	return errors.Join(err, pause.Undo(context.WithoutCancel(ctx)))
+}
+
+func nothing(context.Context) error { return nil }
+
+func targetOf(m *controlplane.Controller) Target {
+	return Target{Name: m.Name(), Servers: []haproxy.BackendServer{{Name: m.Name(), Address: m.Address}}}
+}

@@ -1,0 +1,107 @@
+package loadbalancer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// unmanaged is the base of all kinds without HAProxy hosts. It changes nothing.
+type unmanaged struct {
+	cp *controlplane.ControlPlane
+	lb *config.LoadBalancer
+}
+
+const noHAProxy = "there's no HAProxy host"
+
+func skipped(id, title string) step.Step {
+	return step.Step{ID: id, Title: title, Run: nothing}.SkipIf(func() string { return noHAProxy })
+}
+
+func (unmanaged) Add(id, title string, _, _ Servers) step.Step       { return skipped(id, title) }
+func (unmanaged) Drain(title string, _ Target) step.Step             { return skipped(drainID, title) }
+func (unmanaged) Remove(title string, _ Target, _ Servers) step.Step { return skipped(removeID, title) }
+func (unmanaged) pause(*controlplane.Controller) (run, undo action)  { return nothing, nothing }
+
+func (unmanaged) RestartEffect() string {
+	return "A few requests can fail, because the command can't drain them."
+}
+
+func (k unmanaged) CheckAddress(ctx context.Context, _ []*machine.Machine) []error {
+	_, err := resolve(ctx, k.cp.Controllers[0], k.lb.Address)
+	return machine.Problems(err)
+}
+
+// resolve returns the IP addresses of the load balancer. It resolves a name on the host, because k0s does that, too.
+func resolve(ctx context.Context, m *controlplane.Controller, address string) ([]netip.Addr, error) {
+	found, err := machine.Resolve(ctx, m.Conn, address)
+	if err != nil {
+		return nil, m.At(fmt.Errorf("resolving the load balancer's address %s: %w", address, err))
+	}
+	return found, nil
+}
+
+func (k unmanaged) CheckPorts(ctx context.Context, _ []*machine.Machine, _ bool) []error {
+	return checkForgotten(ctx, k.cp)
+}
+
+func (k unmanaged) CheckRemoval(ctx context.Context) []error { return checkForgotten(ctx, k.cp) }
+
+// checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load balancer. Then the command
+// would leave HAProxy as it is.
+func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error {
+	if cp.File.LoadBalancer.Line > 0 {
+		return nil
+	}
+	k, err := cp.API(ctx)
+	if errors.Is(err, controlplane.ErrNotRunning) {
+		return nil
+	}
+	var text string
+	if err == nil {
+		err = cp.AwaitStart(ctx, "the API responds", func(ctx context.Context) (err error) {
+			text, err = k.Note(ctx)
+			return err
+		})
+	}
+	if err != nil {
+		return []error{err}
+	}
+	before, err := config.ParseConfigMap("", []byte(text))
+	if err != nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 { // an invalid one is replaced later
+		return nil
+	}
+	flags := ""
+	for _, h := range before.LoadBalancer.Hosts {
+		flags += " --lb " + h.Conn.String()
+	}
+	return []error{fmt.Errorf("the cluster uses HAProxy, but the cluster file has no load balancer: add%s", flags)}
+}
+
+// none is no load balancer at all. Clients use one of the controllers.
+type none struct{ unmanaged }
+
+func (none) RestartEffect() string { return "kubectl can't connect while its controller restarts." }
+
+func (none) CheckAddress(context.Context, []*machine.Machine) []error { return nil }
+
+// cplb is k0s's own control plane load balancing. It's part of k0s.yaml, so the package controlplane configures it.
+type cplb struct{ unmanaged }
+
+func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []error {
+	address, err := netip.ParseAddr(k.lb.Address)
+	if err != nil || k.cp.Existed() {
+		return k.unmanaged.CheckAddress(ctx, hosts)
+	}
+	first := k.cp.Controllers[0]
+	return machine.Problems(first.At(checkUnused(ctx, first.Conn, address, k.lb.Ports.KubeAPI)))
+}
+
+func (cplb) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }
+func (cplb) CheckRemoval(context.Context) []error                         { return nil }

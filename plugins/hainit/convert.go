@@ -73,11 +73,8 @@ func formerAddresses(cp *controlplane.ControlPlane) []string {
 // and workloads stay.
 func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) error {
 	for _, m := range cp.MissingExternalAddress() {
-		if err := cp.AwaitEtcd(ctx); err != nil {
-			return cli.Refuse("refused to restart k0s on %s, because etcd could lose its quorum:\n%w", m.Name(), err)
-		}
 		object, _ := cp.WithAddresses(m.Config, m)
-		if err := lb.WithoutTraffic(ctx, cp, m, func(ctx context.Context) error { return cp.Reconfigure(ctx, m, object) }); err != nil {
+		if err := cp.Restart(m, lb.Pause("", cp, m), m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {
 			return err
 		}
 		cp.Report.Host(m.Name()).Done("externalAddress is " + cp.File.LoadBalancer.Address)

@@ -55,9 +55,11 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 			t.Errorf("%s was restarted", address)
 		}
 	}
-	e.Silent[3] = false
+	for _, m := range op.ControlPlane.Controllers[1:] {
+		m.Voter = false // they have no API server in this test
+	}
 	if err := s.Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
-		t.Errorf("with all members healthy: %v", err)
+		t.Errorf("without other voters: %v", err)
 	}
 }
 

@@ -1,7 +1,6 @@
 package hainit
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
@@ -11,6 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
@@ -118,7 +118,6 @@ func TestCheckWorkers(t *testing.T) {
 // The warning comes before the conversion, because the run may be interrupted after that. A dry run also shows it.
 func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	w, e := withoutAddress(t)
-	w.Hosts["10.10.0.2"].Fail["restart k0scontroller"] = machinetest.ErrBroken
 	op := operationtest.New(t, w, e, apiWith(
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, // a worker can set the label, too
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
@@ -132,7 +131,7 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 		!strings.Contains(got, "\n+    externalAddress: 10.10.4.10\n") {
 		t.Errorf("dry run: got %s, %v", got, err)
 	}
-	if err := s.Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
+	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused { // these hosts have no API servers
 		t.Errorf("got %v", err)
 	}
 	if got := w.Output.String(); strings.Count(got, "warning:") != 1 || !strings.Contains(got, "warning: "+said) {

@@ -2,8 +2,8 @@ package haupdate
 
 import (
 	"context"
-	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -53,7 +53,8 @@ func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbala
 			}
 			ordered := inOrder(updates, leader)
 			for i, u := range ordered {
-				if err := updateController(ctx, cp, lb, newAttempt(cp, u, nodes)); err != nil {
+				restart := cp.Restart(u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
+				if err := newAttempt(cp, u, nodes).run(ctx, restart); err != nil {
 					return withRest(err, ordered[i+1:])
 				}
 			}
@@ -77,32 +78,6 @@ func inOrder(updates []*drift.Update, leader *controlplane.Controller) []*drift.
 		return 3
 	}
 	return slices.SortedStableFunc(slices.Values(updates), func(a, b *drift.Update) int { return order(a) - order(b) })
-}
-
-// updateController applies the new settings while other controllers serve the clients.
-func updateController(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, a *attempt) error {
-	if err := cp.AwaitOthers(ctx, a.Controller); err != nil {
-		return err
-	}
-	return a.run(ctx, func(ctx context.Context) error {
-		return lb.WithoutTraffic(ctx, cp, a.Controller, func(ctx context.Context) error {
-			if err := cp.HandOver(ctx, a.Controller); err != nil {
-				return err
-			}
-			return a.apply(ctx)
-		})
-	})
-}
-
-// restartController checks the others at the last moment, because one can fail at any time.
-func restartController(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
-	if err := cp.AwaitOthers(ctx, m); err != nil {
-		return err
-	}
-	if err := cp.Restart(ctx, m); err != nil {
-		return err
-	}
-	return cp.AwaitComponents(ctx, m)
 }
 
 // reviveAPI makes the API work again if it's down because an update was interrupted. That happens if the control plane can't tolerate a
@@ -141,10 +116,11 @@ func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.
 	if err != nil {
 		return err
 	}
-	if err = cp.Restart(ctx, m); err == nil || !upgraded || ctx.Err() != nil {
+	if err = cp.RestartBroken(m, step.Step{}).Run(ctx, cp.Report); err == nil || !upgraded || ctx.Err() != nil {
 		return err
 	}
-	cp.Report.Info(fmt.Sprintf("%v: trying the settings in the cluster file", err))
+	cause, _, _ := strings.Cut(err.Error(), "\n")
+	cp.Report.Info(cause + ": trying the settings in the cluster file")
 	desired := cp.DesiredConfig(m)
 	if err := checkFields(desired.Changes(m.Config, nil)); err != nil {
 		return err
@@ -152,5 +128,5 @@ func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.
 	if err := m.K0s.Reinstall(ctx, m.Installation("", cp.InstallFlags(m)...)); err != nil {
 		return err
 	}
-	return cp.Reconfigure(ctx, m, desired)
+	return cp.RestartBroken(m, step.Step{Run: m.ChangeConfig(desired).Run}).Run(ctx, cp.Report)
 }

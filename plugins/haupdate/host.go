@@ -8,10 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -33,89 +32,73 @@ func each(ctx context.Context, s *machine.Settings, updates []*drift.Update, f f
 	})
 }
 
-// attempt is the update of one host. While it runs, the host keeps a copy of its former settings. If the command is interrupted,
-// the next run finds the copy, and repeats everything for this host.
+// attempt is the update of one host. While it runs, the host keeps a copy of its former settings. If the command is
+// interrupted, the next run finds the copy, and repeats everything for this host.
 type attempt struct {
 	*drift.Update
-	cp   *controlplane.ControlPlane
-	line *report.HostLine
-	node kube.Node // before the update
-
-	unfinished bool // the host may not work, so the next run has to continue its update
+	cp      *controlplane.ControlPlane
+	node    kube.Node // before the update
+	awaited string    // the Node that the settings on the host register; empty for none
 }
 
 func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Node) *attempt {
-	a := &attempt{Update: u, cp: cp, line: cp.Report.Host(u.Name()), unfinished: u.Service.Interrupted}
+	a := &attempt{Update: u, cp: cp}
 	if n := u.OwnNode(nodes); n != nil {
 		a.node = *n
 	}
 	return a
 }
 
-// run saves the current settings, and calls f between the user's hooks. Those after the update also run if the host keeps its former settings,
-// because they may undo the first ones.
-func (a *attempt) run(ctx context.Context, f func(context.Context) error) error {
-	a.line.Update("saving its current settings")
-	if err := a.K0s.KeepFormer(ctx, a.ServiceName(), machine.Paths(a.Files)...); err != nil {
-		return a.At(err)
-	}
-	err := a.RunCommands(ctx, a.line, "upgrade.before", a.Entry.Hooks.BeforeUpgrade)
+// run completes a restart with what controllers and workers share, and runs it.
+func (a *attempt) run(ctx context.Context, r *machine.Restart) error {
+	r.Interrupted = a.Service.Interrupted
+	r.Prepare = append([]step.Step{
+		{Title: "saving its current settings", Run: a.save},
+		{Run: a.begin, Undo: a.finish},
+	}, r.Prepare...)
+	r.Change = step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
+	r.Await = append(r.Await, step.Step{Run: a.awaitNode})
+	err := r.Run(ctx, a.cp.Report)
 	if err == nil {
-		err = f(ctx)
-	}
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if a.unfinished {
-		return fmt.Errorf("%w\nThe update of %s isn't finished. Once the problem is fixed, run the same command again", err, a.Name())
-	}
-	if failed := a.RunCommands(ctx, a.line, "upgrade.after", a.Entry.Hooks.AfterUpgrade); failed != nil {
-		return errors.Join(err, failed)
-	}
-	if err = errors.Join(err, a.At(a.K0s.DropFormer(ctx))); err == nil {
-		a.line.Done("updated")
+		a.line().Done("updated")
 	}
 	return err
 }
 
-// apply writes the new settings and restarts k0s. If k0s doesn't work with them, it restores the former ones.
-func (a *attempt) apply(ctx context.Context) error {
-	a.unfinished = true
-	a.line.Update("changing its settings")
-	err := a.At(a.write(ctx))
-	restarted := err == nil
-	if restarted {
-		a.line.Update("restarting k0s")
-		err = a.restart(ctx, a.Entry.RunsKubelet())
-	}
-	switch _, refused := errors.AsType[*cli.RefusedError](err); {
-	case err == nil:
-		a.unfinished = false
-		return nil
-	case refused:
-		restarted = false
-	case ctx.Err() != nil, errors.Is(err, host.ErrDisconnected):
+func (a *attempt) line() *report.HostLine { return a.cp.Report.Host(a.Name()) }
+
+func (a *attempt) save(ctx context.Context) error {
+	return a.At(a.K0s.KeepFormer(ctx, a.ServiceName(), machine.Paths(a.Files)...))
+}
+
+func (a *attempt) begin(ctx context.Context) error {
+	return a.RunCommands(ctx, a.line(), "upgrade.before", a.Entry.Hooks.BeforeUpgrade)
+}
+
+// finish also runs the user's hooks if the host keeps its former settings, because they may undo the first ones.
+func (a *attempt) finish(ctx context.Context) error {
+	if err := a.RunCommands(ctx, a.line(), "upgrade.after", a.Entry.Hooks.AfterUpgrade); err != nil {
 		return err
 	}
-	a.line.Update("restoring its former settings")
-	upgraded, failed := a.K0s.RestoreFormer(ctx, a.ServiceName())
-	if failed == nil && (restarted || a.Service.Interrupted) { // otherwise, k0s still runs with them
-		a.line.Update("restarting with its former settings")
-		failed = a.restart(ctx, a.node.Name != "")
-	}
-	if failed != nil {
-		return fmt.Errorf("%w\nGoing back to the former settings failed, too: %w", err, failed)
-	}
-	a.unfinished = false
+	return a.At(a.K0s.DropFormer(ctx))
+}
+
+// restore restores the saved settings. k0s uses them after its next start.
+func (a *attempt) restore(ctx context.Context) error {
+	a.awaited = a.node.Name
+	upgraded, err := a.K0s.RestoreFormer(ctx, a.ServiceName())
 	if upgraded {
-		return fmt.Errorf("%w\n%s uses its former settings again, but keeps the new k0s, because the old etcd can no longer "+
-			"read the data. Keep the new version in the cluster file", err, a.Name())
+		a.cp.Report.Warn(a.Name() + " keeps the new k0s, because the old etcd can no longer read the data: " +
+			"keep the new version in the cluster file")
 	}
-	return fmt.Errorf("%w\n%s uses its former settings again", err, a.Name())
+	return err
 }
 
 // write writes the new settings. k0s uses them after its next start.
 func (a *attempt) write(ctx context.Context) error {
+	if a.Entry.RunsKubelet() {
+		a.awaited = cmp.Or(a.node.Name, a.NodeName())
+	}
 	for _, f := range a.Files {
 		if err := a.PutFile(ctx, a.cp.Settings, f.Entry); err != nil {
 			return err
@@ -137,23 +120,17 @@ func (a *attempt) write(ctx context.Context) error {
 // statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status from before the restart.
 const statusDelay = 2 * time.Second
 
-// restart restarts k0s, and waits until everything on the host works again.
-func (a *attempt) restart(ctx context.Context, hasNode bool) error {
-	var err error
-	if a.Controller != nil {
-		err = restartController(ctx, a.cp, a.Controller)
-	} else {
-		err = a.RestartK0s(ctx)
-	}
-	if err != nil || !hasNode {
-		return err
+// awaitNode waits until the host's kubelet works again.
+func (a *attempt) awaitNode(ctx context.Context) error {
+	if a.awaited == "" {
+		return nil
 	}
 	k, err := a.cp.API(ctx)
 	if err != nil {
 		return err
 	}
-	a.line.Update("waiting for its Node")
-	name, reported, lastMissing := cmp.Or(a.node.Name, a.NodeName()), newerThan(a.Restarted), time.Now()
+	a.line().Update("waiting for its Node")
+	name, reported, lastMissing := a.awaited, newerThan(a.Restarted), time.Now()
 	return a.cp.AwaitK0s(ctx, a.Machine, "the Node of "+a.Name()+" is ready", func(ctx context.Context) error {
 		heartbeat, err := k.Heartbeat(ctx, name)
 		if err != nil || !reported(heartbeat) {

@@ -115,27 +115,18 @@ func inBatches(ctx context.Context, workers []*drift.Update, update func(context
 // updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that can't be drained, the
 // run continues without the worker.
 func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt, flags operation.DrainFlags) error {
-	drain := controlplane.DrainNode("", cp, a.node.Name, flags.Drain)
-	tried := false
-	err := a.run(ctx, func(ctx context.Context) (err error) {
-		if a.Upgrade != "" && a.node.Ready && len(a.Service.Args) > 0 && !flags.SkipDrain {
-			a.line.Update("draining its Node")
-			err = drain.Run(ctx)
+	restart := &machine.Restart{Host: a.Machine, Start: a.RestartK0s}
+	if a.node.Name != "" {
+		// Even without a drain, an interrupted run may have left the Node cordoned.
+		drain := controlplane.DrainNode("draining its Node", cp, a.node.Name, flags.Drain)
+		if a.Upgrade == "" || !a.node.Ready || len(a.Service.Args) == 0 || flags.SkipDrain {
+			drain.Title, drain.Run = "", func(context.Context) error { return nil }
 		}
-		if tried = err == nil; tried {
-			err = a.apply(ctx)
-		}
-		if tried && a.unfinished || a.node.Name == "" {
-			return err // it stays cordoned, or has no Node
-		}
-		if failed := drain.Undo(context.WithoutCancel(ctx)); failed != nil {
-			a.unfinished = true
-			return errors.Join(err, failed)
-		}
-		return err
-	})
-	wasBroken := a.unfinished && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either
-	if err == nil || ctx.Err() != nil || tried && !wasBroken {
+		restart.Prepare = []step.Step{drain}
+	}
+	err := a.run(ctx, restart)
+	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either
+	if err == nil || ctx.Err() != nil || restart.Tried() && !wasBroken {
 		return err
 	}
 	cp.ContinueWithout(a.Machine, err)

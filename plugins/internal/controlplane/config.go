@@ -198,15 +198,3 @@ func (m *Controller) WriteConfig(ctx context.Context, object config.Object) erro
 	}
 	return nil
 }
-
-// Reconfigure replaces the k0s.yaml of a running controller, restarts k0s, and waits until its API server is ready again.
-func (cp *ControlPlane) Reconfigure(ctx context.Context, m *Controller, object config.Object) error {
-	line := cp.Report.Host(m.Name())
-	line.Update("changing k0s.yaml")
-	if err := m.WriteConfig(ctx, object); err != nil {
-		return m.At(err)
-	}
-	line.Update("restarting k0s")
-	m.Config = object
-	return cp.Restart(ctx, m)
-}

@@ -191,10 +191,7 @@ const electionTimeout = 3 * time.Second
 // don't have to be healthy: those that this run is still adding, and those in leaving. checkUnlisted has already checked the members
 // that aren't in the file.
 func (cp *ControlPlane) checkEtcd(ctx context.Context, leaving ...etcd.Member) []error {
-	exempt := func(member etcd.Member) bool {
-		m := cp.controllerAt(member)
-		return member.In(leaving) || m == nil && !member.Idle() || m != nil && !m.Voter
-	}
+	exempt := func(member etcd.Member) bool { return member.In(leaving) || cp.isExempt(member) }
 	voters := slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool { return !m.Voter })
 	deadline := time.Now().Add(min(electionTimeout, cp.Timeout))
 	for {
@@ -212,9 +209,12 @@ func (cp *ControlPlane) checkEtcd(ctx context.Context, leaving ...etcd.Member) [
 	}
 }
 
-// AwaitEtcd waits until all etcd members are healthy. After a restart of k0s, that takes a moment.
-func (cp *ControlPlane) AwaitEtcd(ctx context.Context) error {
-	return cp.AwaitStart(ctx, "etcd is healthy", func(ctx context.Context) error { return errors.Join(cp.checkEtcd(ctx)...) })
+// isExempt reports whether a member doesn't have to respond, because it isn't in the file or is still joining.
+func (cp *ControlPlane) isExempt(member etcd.Member) bool {
+	if m := cp.controllerAt(member); m != nil {
+		return !m.Voter
+	}
+	return !member.Idle()
 }
 
 // checkAPI returns an error if another command or a k0s upgrade is changing the control plane, or if a joining host's name is

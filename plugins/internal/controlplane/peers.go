@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -148,10 +147,8 @@ func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 			line.Done("changed k0s.yaml; k0s uses it when it restarts")
 			continue
 		}
-		if err := cp.AwaitEtcd(ctx); err != nil {
-			return cli.Refuse("refused to restart k0s on %s, because etcd could lose its quorum:\n%w", m.Name(), err)
-		}
-		if err := cp.Reconfigure(ctx, m, object); err != nil {
+		// k0s's own load balancer can't be paused.
+		if err := cp.Restart(m, step.Step{}, m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {
 			return err
 		}
 		line.Done("knows the other controllers")

@@ -2,7 +2,6 @@ package loadbalancer
 
 import (
 	"context"
-	"errors"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -79,17 +78,6 @@ func (lb *LoadBalancer) Pause(title string, cp *controlplane.ControlPlane, m *co
 		defer cancel()
 		return undo(ctx)
 	}}
-}
-
-// WithoutTraffic calls f while a controller is paused.
-func (lb *LoadBalancer) WithoutTraffic(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
-	f action) error {
-	pause := lb.Pause("", cp, m)
-	err := pause.Run(ctx)
-	if err == nil {
-		err = f(ctx)
-	}
-	return errors.Join(err, pause.Undo(context.WithoutCancel(ctx)))
 }
 
 func nothing(context.Context) error { return nil }

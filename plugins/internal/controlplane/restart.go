@@ -1,0 +1,145 @@
+package controlplane
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Restart returns the restart of a controller while the others serve the clients. See machine.Restart for the steps
+// pause and change. Both can be empty.
+func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine.Restart {
+	r := cp.RestartBroken(m, change)
+	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m) }
+	r.Pause = pause
+	r.HandOver = func(ctx context.Context) error { return cp.handOver(ctx, m) }
+	r.Await = append(r.Await, cp.awaitComponents(m))
+	return r
+}
+
+// RestartBroken returns the restart of a controller that serves no clients. It doesn't need the others, etcd or the
+// API beforehand. So the caller has to know that it can't make things worse.
+func (cp *ControlPlane) RestartBroken(m *Controller, change step.Step) *machine.Restart {
+	return &machine.Restart{Host: m.Machine, Change: change, Start: m.restart, Await: []step.Step{cp.AwaitRestart(m)}}
+}
+
+// ChangeConfig returns the change of a restart that only replaces k0s.yaml.
+func (m *Controller) ChangeConfig(object config.Object) step.Step {
+	write := func(object config.Object) func(context.Context) error {
+		return func(ctx context.Context) error {
+			m.Config = object
+			return m.At(m.WriteConfig(ctx, object))
+		}
+	}
+	return step.Step{Run: write(object), Undo: write(m.Config)}
+}
+
+// otherVoters returns the voters in the file, except for one.
+func (cp *ControlPlane) otherVoters(m *Controller) []*Controller {
+	excluded := func(other *Controller) bool { return other == m || !other.Voter }
+	return slices.DeleteFunc(slices.Clone(cp.Controllers), excluded)
+}
+
+// awaitOthers waits until all other controllers are healthy. If they aren't, the error is a cli.RefusedError. If etcd
+// doesn't run on the controller, a restart can't cost the quorum, so the others don't matter.
+func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller) error {
+	others := cp.otherVoters(m)
+	if len(others) == 0 || !m.Running() && !m.runsEtcd(ctx) {
+		return nil
+	}
+	exempt := func(member etcd.Member) bool { return m.Runs(member) || cp.isExempt(member) }
+	err := cp.awaitWithin(ctx, readyTimeout, "the other controllers are healthy", func(ctx context.Context) error {
+		s, _, err := cp.Ask(ctx, others)
+		if err == nil {
+			err = etcd.CanGrow(s, exempt)
+		}
+		if err != nil {
+			return err
+		}
+		ready := func(ctx context.Context, other *Controller) error { return other.Ready(ctx) }
+		return machine.Each(ctx, others, cp.Parallel, ready)
+	})
+	if err != nil {
+		return cli.Refuse("refused to restart k0s on %s, because another controller is unhealthy: %w: "+
+			"fix that, and run the same command again", m.Name(), err)
+	}
+	return nil
+}
+
+// runsEtcd reports whether etcd may be running on the host.
+func (m *Controller) runsEtcd(ctx context.Context) bool {
+	conn, err := m.Conn.DialContext(ctx, "tcp", "127.0.0.1:2379")
+	if err != nil {
+		return !machine.ConnectionRefused(err)
+	}
+	_ = conn.Close() // nothing was sent
+	return true
+}
+
+// handOver makes another member etcd's leader, and makes this run use another controller's API server.
+func (cp *ControlPlane) handOver(ctx context.Context, m *Controller) error {
+	s, clients, _ := cp.Ask(ctx, append(cp.otherVoters(m), m)) // a member that doesn't respond can't take over
+	own, _ := etcd.ByAddress(s.Members, m.Address)
+	to, found := etcd.Successor(s, own.ID)
+	if !found {
+		return nil
+	}
+	if s.Leader() == own.ID && clients[own.ID] != nil {
+		if err := clients[own.ID].MoveLeader(ctx, to); err != nil {
+			return err
+		}
+	}
+	if seed := cp.controllerAt(to); cp.Seed == m && seed != nil {
+		return cp.UseSeed(ctx, seed)
+	}
+	return nil
+}
+
+func (m *Controller) restart(ctx context.Context) error {
+	if err := m.releaseAddress(ctx); err != nil {
+		return m.At(err)
+	}
+	defer m.MarkStopped()
+	return m.RestartK0s(ctx)
+}
+
+// AwaitRestart waits until a controller's API server is ready, which requires a healthy etcd member. It ends early if
+// k0s doesn't start.
+func (cp *ControlPlane) AwaitRestart(m *Controller) step.Step {
+	return step.Step{Title: "waiting for its API server", Run: func(ctx context.Context) error {
+		return cp.AwaitK0s(ctx, m.Machine, "the API server on "+m.Name()+" is ready again", m.up)
+	}}
+}
+
+// awaitComponents waits for the other components, because the API server is also ready without them.
+func (cp *ControlPlane) awaitComponents(m *Controller) step.Step {
+	return step.Step{Title: "waiting for its other components", Run: func(ctx context.Context) error {
+		return cp.AwaitK0s(ctx, m.Machine, "all components run on "+m.Name(), m.checkComponents)
+	}}
+}
+
+// checkComponents returns an error if a component doesn't listen on its port.
+func (m *Controller) checkComponents(ctx context.Context) error {
+	const maxName = 15 // Linux shortens the names of processes
+	facts, err := m.Conn.Facts(ctx)
+	if err != nil {
+		return err
+	}
+	listening := slices.Collect(maps.Values(facts.ListeningTCP))
+	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
+		if !m.Status().Disables(name) && !slices.Contains(listening, name[:min(len(name), maxName)]) {
+			return fmt.Errorf("%s hasn't started yet", name)
+		}
+	}
+	if _, listens := facts.ListeningTCP[m.Config.KonnectivityPort()]; !listens && !m.Status().Disables(Konnectivity) {
+		return fmt.Errorf("%s hasn't started yet", Konnectivity)
+	}
+	return nil
+}

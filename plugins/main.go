@@ -1,10 +1,8 @@
 package plugins
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -46,15 +44,9 @@ func all() []plugin {
 	}
 }
 
-// newRecover returns `kubectl ha-recover`, which runs other commands.
+// newRecover returns `kubectl ha-recover`, which continues a restore with the steps of ha-init.
 func newRecover(streams genericiooptions.IOStreams) *cobra.Command {
-	run := func(ctx context.Context, name string, args ...string) error {
-		i := slices.IndexFunc(all(), func(p plugin) bool { return p.name == name })
-		command := all()[i].create(streams)
-		command.SetArgs(args)
-		return command.ExecuteContext(ctx)
-	}
-	return harecover.New(streams, harecover.Commands{Run: run, InitSteps: hainit.Steps})
+	return harecover.New(streams, hainit.SetUp)
 }
 
 // Main runs a command and returns the exit code. The program's name selects the command: kubectl-ha_join is

@@ -58,6 +58,16 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
+	return o.setUp(ctx, op)
+}
+
+// SetUp checks the hosts of another command's operation, and runs the steps on them. It writes no kubeconfig.
+func SetUp(ctx context.Context, op *operation.Operation) error {
+	o := &Options{Options: *op.Options}
+	return o.setUp(ctx, op)
+}
+
+func (o *Options) setUp(ctx context.Context, op *operation.Operation) error {
 	k := o.kubeconfig()
 	release, syncer, err := check(ctx, op, k)
 	if err != nil {
@@ -74,15 +84,6 @@ func (o *Options) Run(ctx context.Context) error {
 		op.ControlPlane.EndRecovery(ctx)
 		o.summary(out, op, result)
 	})
-}
-
-// Steps checks the hosts, and returns the steps that the command runs if it writes no kubeconfig.
-func Steps(ctx context.Context, op *operation.Operation) ([]step.Step, error) {
-	release, syncer, err := check(ctx, op, kubeconfig{})
-	if err != nil {
-		return nil, err
-	}
-	return steps(op, release, syncer, kubeconfig{}), nil
 }
 
 // check returns an error with all problems of the hosts. It changes nothing. It also chooses the k0s version of new hosts, and finds what

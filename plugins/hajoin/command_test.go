@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -14,10 +13,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -157,27 +154,6 @@ func TestOrder(t *testing.T) {
 	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-load-balancer", "verify")
 }
 
-func TestSummary(t *testing.T) {
-	o := complete(t, write(t, clusterFile))
-	o.File = "cluster.yaml"
-	for name, c := range map[string]struct {
-		result step.Result
-		want   string
-	}{
-		"nothing": {step.Result{Skipped: 9}, "Nothing changed.\nThe control plane at 10.10.4.10 has 3 controllers, of which 1 can fail.\n" +
-			"To check the members, run: kubectl etcd-members -f cluster.yaml\n"},
-		"something": {step.Result{Changed: 1, Skipped: 8, Elapsed: 12 * time.Second},
-			"Done in 12.0s.\nThe control plane at 10.10.4.10 has 3 controllers, of which 1 can fail.\n" +
-				"To check the members, run: kubectl etcd-members -f cluster.yaml\n"},
-	} {
-		var out bytes.Buffer
-		o.summary(&out, operation.New(&o.Options, commandName, new(machine.Settings), controlplane.Connectors{}), operation.Join{}, c.result)
-		if out.String() != c.want {
-			t.Errorf("%s: got %s", name, out.String())
-		}
-	}
-}
-
 func TestJoinNeedsRunningControlPlane(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(w *machinetest.World)
@@ -195,7 +171,7 @@ func TestJoinNeedsRunningControlPlane(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "    - {role: worker, ssh: {address: 10.10.20.2, user: root}}\n", "", 1))
 			c.change(w)
-			_, err := check(t.Context(), operationtest.New(t, w, nil, nil), operation.Growth{})
+			err := operationtest.New(t, w, nil, nil).Grow(t.Context(), operation.Growth{}, operation.Entries{})
 			for _, says := range c.says {
 				if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 					t.Errorf("got %v, want %s", err, says)
@@ -212,7 +188,8 @@ func TestCheckReportsAllProblems(t *testing.T) {
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
 	e.Silent[1] = true
 	client, dynamic := kubetest.New()
-	_, err := check(t.Context(), operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic}), operation.Growth{})
+	op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
+	err := op.Grow(t.Context(), operation.Growth{}, operation.Entries{})
 	for _, says := range []string{"port 2380", "connection refused", "isn't ready", "its HAProxy isn't configured"} {
 		if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %s", err, says)

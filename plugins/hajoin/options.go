@@ -4,15 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -81,44 +77,5 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	join, err := check(ctx, op, o.growth)
-	if err != nil {
-		return err
-	}
-	return op.Run(ctx, op.JoinSteps(join, o.entries), nil, func(out io.Writer, result step.Result) {
-		op.ControlPlane.EndRecovery(ctx)
-		o.summary(out, op, join, result)
-	})
-}
-
-// check returns an error with all reasons why the controllers can't join. It changes nothing.
-func check(ctx context.Context, op *operation.Operation, g operation.Growth) (join operation.Join, err error) {
-	if op.ControlPlane.Seed == nil {
-		return join, cli.Preflight(op.Problems())
-	}
-	members, err := op.ControlPlane.RunningMembers(ctx)
-	var problems []error
-	if err != nil {
-		problems = append(op.Problems(), op.ControlPlane.Seed.At(err))
-	} else {
-		join, problems = op.CheckJoin(ctx, members, g)
-	}
-	if ctx.Err() != nil {
-		return join, ctx.Err()
-	}
-	return join, op.Preflight(ctx, problems)
-}
-
-// summary prints the outcome and what to do next.
-func (o *Options) summary(out io.Writer, op *operation.Operation, join operation.Join, result step.Result) {
-	fmt.Fprintf(out, "%s.\n", result)
-	if len(join.Controllers) > 0 {
-		names := make([]string, len(join.Controllers))
-		for i, m := range join.Controllers {
-			names[i] = m.Name()
-		}
-		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
-	}
-	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
-	fmt.Fprintf(out, "To check the members, run: %s\n", o.WithClusterFlags("kubectl etcd-members"))
+	return op.Grow(ctx, o.growth, o.entries)
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -38,17 +37,12 @@ const example = `  # Recover from the loss of two of three controllers
   # Rebuild the control plane on new hosts
   kubectl ha-recover -f cluster.yaml --from-backup backup.tar.gz`
 
-// Commands are the other commands, which add controllers after a recovery or restore.
-type Commands struct {
-	// Run runs a command, such as "ha-join", with these arguments.
-	Run func(ctx context.Context, command string, args ...string) error
-	// InitSteps checks the hosts, and returns the steps of ha-init for them.
-	InitSteps func(ctx context.Context, op *operation.Operation) ([]step.Step, error)
-}
+// SetUp checks the hosts of an operation, and runs the steps of ha-init on them.
+type SetUp func(ctx context.Context, op *operation.Operation) error
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
-func New(streams genericiooptions.IOStreams, commands Commands) *cobra.Command {
-	o := newOptions(streams, commands)
+func New(streams genericiooptions.IOStreams, setUp SetUp) *cobra.Command {
+	o := newOptions(streams, setUp)
 	command := &cobra.Command{
 		Use:           "kubectl-ha_recover -f FILE",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},

@@ -23,7 +23,7 @@ import (
 )
 
 func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard(), Commands{})
+	command := New(genericiooptions.NewTestIOStreamsDiscard(), nil)
 	var out bytes.Buffer
 	command.SetOut(&out)
 	command.SetArgs([]string{"--help"})
@@ -86,7 +86,7 @@ func (t *terminal) Read(p []byte) (int, error) {
 }
 
 func TestSummary(t *testing.T) {
-	o := newOptions(genericiooptions.NewTestIOStreamsDiscard(), Commands{})
+	o := newOptions(genericiooptions.NewTestIOStreamsDiscard(), nil)
 	o.File = "cluster.yaml"
 	var out bytes.Buffer
 	o.summary(&out, lostQuorum(t), step.Result{Changed: 8, Elapsed: 12 * time.Second},

@@ -51,9 +51,6 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 	d.state, clients, _ = cp.Ask(ctx, controllers) // those that don't respond are in the findings
 	d.candidates, d.findings = make([]candidate, len(controllers)), make([]string, len(controllers))
 	err := machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-		if err := m.ReadNote(ctx); err != nil {
-			return err
-		}
 		c := candidate{name: m.Name()}
 		if m.Note != nil && m.Note.Backup == nil {
 			c.note = *m.Note

@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -29,12 +28,12 @@ type Options struct {
 	PoweredOff []string // unreachable controllers that the user has already confirmed
 	FromBackup string   // path of a backup; empty to use a controller's data
 
-	commands Commands
-	now      func() time.Time
+	setUp SetUp
+	now   func() time.Time
 }
 
-func newOptions(streams genericiooptions.IOStreams, commands Commands) *Options {
-	return &Options{Options: operation.NewOptions(streams), commands: commands, now: time.Now}
+func newOptions(streams genericiooptions.IOStreams, setUp SetUp) *Options {
+	return &Options{Options: operation.NewOptions(streams), setUp: setUp, now: time.Now}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -50,21 +49,6 @@ func (o *Options) Run(ctx context.Context) error {
 		return o.restore(ctx)
 	}
 	return o.recover(ctx)
-}
-
-// forward returns the flags that also apply to the other commands that this one runs.
-func (o *Options) forward() []string {
-	args := []string{"--filename", o.File, "--progress", o.Progress.String(), "--parallel", strconv.Itoa(o.Parallel), "--timeout", o.Timeout.String()}
-	for _, lb := range o.LoadBalancers {
-		args = append(args, "--lb", lb)
-	}
-	if o.Verbose {
-		args = append(args, "--verbose")
-	}
-	if o.Yes {
-		args = append(args, "--yes")
-	}
-	return args
 }
 
 // recover makes the control plane work again with one controller, and adds the other reachable ones.
@@ -117,18 +101,17 @@ func (o *Options) recover(ctx context.Context) error {
 }
 
 // join adds controllers to the recovered control plane, which completes the recovery.
-func (o *Options) join(ctx context.Context, op *operation.Operation, joining []*controlplane.Controller) error {
-	if err := op.Settings.Report.Close(); err != nil { // ha-join shows its own progress
-		return err
-	}
-	addresses := sshAddresses(joining)
-	if o.DryRun != "none" {
-		return o.commands.Run(ctx, "ha-join", slices.Concat(o.forward(), addresses, []string{"--dry-run=" + o.DryRun})...)
-	}
-	fmt.Fprintf(o.ErrOut, "Adding %s.\n", strings.Join(addresses, ", "))
-	if err := o.commands.Run(ctx, "ha-join", append(o.forward(), addresses...)...); err != nil {
-		return fmt.Errorf("the control plane works again, but adding the other controllers failed: %w\nTo try again, run: %s", err,
-			o.WithClusterFlags(commandName))
+func (o *Options) join(ctx context.Context, recovered *operation.Operation, joining []*controlplane.Controller) error {
+	err := recovered.Continue(ctx, func(ctx context.Context, op *operation.Operation) error {
+		var growth operation.Growth
+		for _, m := range joining {
+			growth.Wanted = append(growth.Wanted, m.Entry)
+		}
+		return op.Grow(ctx, growth, operation.Entries{})
+	})
+	if err != nil {
+		return fmt.Errorf("the control plane works again, but adding the other controllers failed: %w\n"+
+			"To try again, run: %s", err, o.WithClusterFlags(commandName))
 	}
 	return nil
 }

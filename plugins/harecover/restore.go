@@ -61,7 +61,7 @@ func (r *restoration) address() string {
 	return cmp.Or(r.former.ExternalAddress(), r.former.VirtualAddress(), r.former.PeerAddress())
 }
 
-// restore restores the backup on the first controller. ha-init then sets up everything else.
+// restore restores the backup on the first controller. The steps of ha-init then set up everything else.
 func (o *Options) restore(ctx context.Context) error {
 	r, err := readBackup(o.FromBackup, o.now())
 	if err != nil {
@@ -76,6 +76,7 @@ func (o *Options) restore(ctx context.Context) error {
 	if err := op.Preflight(ctx, r.check(ctx, op)); err != nil {
 		return err
 	}
+	cp.Seed.MarkRestored(r.ca, r.config) // so that no step creates a new cluster
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error { return r.confirm(ctx, confirmer, cp) })
 	}
@@ -86,17 +87,11 @@ func (o *Options) restore(ctx context.Context) error {
 		return err
 	}
 	if o.DryRun == "none" {
-		// The kubeconfig that the user has still works, unless the address has changed.
-		return o.commands.Run(ctx, "ha-init", append(o.forward(), "--write-kubeconfig=")...)
+		return op.Continue(ctx, o.setUp)
 	}
 	fmt.Fprintln(o.Out, "Then it sets up the load balancer and the other hosts, like kubectl ha-init:")
-	cp.Seed.MarkRestored(r.ca, r.config)
 	cp.Seed.New = false
-	steps, err := o.commands.InitSteps(ctx, op)
-	if err != nil {
-		return err
-	}
-	return op.Run(ctx, steps, nil, nil)
+	return o.setUp(ctx, op)
 }
 
 // confirm says whose backup it is and what happens, and asks for confirmation.
@@ -221,7 +216,6 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 		Title: title,
 		Skip:  r.skipIfRestored,
 		Detail: func(ctx context.Context) ([]string, error) {
-			defer m.MarkRestored(r.ca, r.config) // for the later steps of the dry run
 			return m.DetailConfig(ctx, r.config, "restore "+r.path+", write k0s.yaml")
 		},
 		Run: func(ctx context.Context) error {
@@ -254,7 +248,6 @@ func installService(title string, cp *controlplane.ControlPlane, r *restoration)
 			return "", nil
 		},
 		Run: func(ctx context.Context) error {
-			m.MarkRestored(r.ca, r.config)
 			return m.At(cp.InstallRestored(ctx, m))
 		},
 	}

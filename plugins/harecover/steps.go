@@ -71,6 +71,10 @@ func (r *recovery) unlessFormed(s step.Step) step.Step {
 func recheck(title string, cp *controlplane.ControlPlane, r *recovery) step.Step {
 	return step.Step{ID: "check-recovery", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		hosts := append([]*controlplane.Controller{r.survivor}, r.others...)
+		readNote := func(ctx context.Context, m *controlplane.Controller) error { return m.ReadNote(ctx) }
+		if err := machine.Each(ctx, hosts, cp.Parallel, readNote); err != nil {
+			return err
+		}
 		d, err := diagnose(ctx, cp, hosts, time.Now())
 		if err != nil {
 			return err

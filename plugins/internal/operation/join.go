@@ -1,13 +1,18 @@
 package operation
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"io"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -18,6 +23,40 @@ import (
 type Join struct {
 	Controllers []*controlplane.Controller // that join
 	Release     *machine.Release
+}
+
+// Grow checks that controllers can join a running control plane, runs JoinSteps, and prints the outcome.
+func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error {
+	cp := op.ControlPlane
+	if cp.Seed == nil {
+		return cli.Preflight(op.Problems())
+	}
+	members, err := cp.RunningMembers(ctx)
+	if err != nil {
+		return op.Preflight(ctx, append(op.Problems(), cp.Seed.At(err)))
+	}
+	join, problems := op.CheckJoin(ctx, members, g)
+	if err := cmp.Or(ctx.Err(), op.Preflight(ctx, problems)); err != nil {
+		return err
+	}
+	return op.Run(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {
+		cp.EndRecovery(ctx)
+		op.printJoined(out, join, result)
+	})
+}
+
+// printJoined prints the outcome of a join, and what to do next.
+func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
+	fmt.Fprintf(out, "%s.\n", result)
+	var names []string
+	for _, m := range join.Controllers {
+		names = append(names, m.Name())
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
+	}
+	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
+	fmt.Fprintf(out, "To check the members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
 
 // CheckJoin returns all reasons why controllers can't join a running control plane. It changes nothing. Afterwards, controllers in the

@@ -56,6 +56,19 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	return op, nil
 }
 
+// Continue closes the operation, and calls next with a new one for the same hosts. Use it for steps that can only be
+// planned after earlier ones have run.
+func (op *Operation) Continue(ctx context.Context, next func(context.Context, *Operation) error) error {
+	op.Close()
+	op.Options.Cluster.Warnings = nil // the user has seen them
+	fresh, err := op.Options.Connect(ctx, op.command)
+	if err != nil {
+		return err
+	}
+	defer fresh.Close()
+	return next(ctx, fresh)
+}
+
 // Reporter returns a reporter for progress. From now on, all output hides the values of the cluster file's variables.
 func (o *Options) Reporter(mode report.Mode) *report.Reporter {
 	if o.Cluster != nil {

@@ -1,0 +1,25 @@
+package operation
+
+import (
+	"bytes"
+	"testing"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+)
+
+func TestPrintJoined(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	op := New(&Options{File: "cluster.yaml", Cluster: w.File}, "kubectl ha-join", w.Settings, controlplane.Connectors{})
+	var out bytes.Buffer
+	op.printJoined(&out, Join{}, step.Result{Changed: 1, Elapsed: 12 * time.Second})
+	const want = `Done in 12.0s.
+The control plane at 10.10.4.10 has 3 controllers, of which 1 can fail.
+To check the members, run: kubectl etcd-members -f cluster.yaml
+`
+	if out.String() != want {
+		t.Errorf("got %s", out.String())
+	}
+}

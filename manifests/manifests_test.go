@@ -185,13 +185,21 @@ func TestRolesAreMinimal(t *testing.T) {
 			names[role.Namespace] = append(names[role.Namespace], rule.ResourceNames...)
 		}
 	}
-	want := map[string][]string{"kube-system": {kube.OperationLease}, "default": nil, "kubectl-ha": {kube.SyncerLease, syncer.StatusConfigMap}}
+	want := map[string][]string{
+		"kube-system": {kube.OperationLease, kube.NoteName},
+		"default":     nil,
+		"kubectl-ha":  {kube.SyncerLease, syncer.StatusConfigMap},
+	}
 	if !reflect.DeepEqual(names, want) {
 		t.Errorf("the Roles give access to %v", names)
 	}
 	for _, role := range objects[rbacv1.ClusterRole](t, built, "ClusterRole") {
 		for _, rule := range role.Rules {
-			if slices.ContainsFunc(rule.Verbs, func(v string) bool { return v != "list" && v != "watch" }) {
+			want := []string{"list", "watch"}
+			if slices.Equal(rule.NonResourceURLs, []string{"/metrics"}) {
+				want = []string{"get"}
+			}
+			if !slices.Equal(rule.Verbs, want) {
 				t.Errorf("cluster-wide permission: %+v", rule)
 			}
 		}

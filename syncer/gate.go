@@ -20,34 +20,48 @@ import (
 // gateTimeout limits a readiness check of one API server.
 const gateTimeout = 2 * time.Second
 
-// readinessCheck checks whether API servers are ready. It connects to each one directly and verifies its certificate.
-type readinessCheck struct {
+// directClient sends requests to a specific API server, and verifies its certificate.
+type directClient struct {
 	port       int
 	serverName string
 	// caFile and tokenFile are read each time, because both are renewed.
 	caFile, tokenFile string
 }
 
-// check returns nil if the API server at this address is ready.
-func (g *readinessCheck) check(ctx context.Context, address netip.Addr) error {
+// ready returns nil if the API server at this address is ready.
+func (g *directClient) ready(ctx context.Context, address netip.Addr) error {
 	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
 	defer cancel()
-	ca, err := os.ReadFile(g.caFile)
+	response, err := g.get(ctx, address, "/readyz")
 	if err != nil {
 		return err
+	}
+	defer response.Body.Close()
+	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10))
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("it responded with %s", response.Status)
+	}
+	return nil
+}
+
+// get requests a path on a new connection. The caller closes the response's body.
+func (g *directClient) get(ctx context.Context, address netip.Addr, path string) (*http.Response, error) {
+	ca, err := os.ReadFile(g.caFile)
+	if err != nil {
+		return nil, err
 	}
 	token, err := os.ReadFile(g.tokenFile)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(ca) {
-		return fmt.Errorf("%s contains no certificate", g.caFile)
+		return nil, fmt.Errorf("%s contains no certificate", g.caFile)
 	}
-	readyz := fmt.Sprintf("https://%s/readyz", netip.AddrPortFrom(address, uint16(g.port)))
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, readyz, nil)
+	target := "https://" + netip.AddrPortFrom(address, uint16(g.port)).String() + path
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request.Header.Set("Authorization", "Bearer "+strings.TrimSpace(string(token)))
 	transport := &http.Transport{
@@ -59,19 +73,10 @@ func (g *readinessCheck) check(ctx context.Context, address netip.Addr) error {
 		return errors.New("unexpected redirect")
 	}}
 	response, err := client.Do(request)
-	var failed *url.Error
-	if errors.As(err, &failed) {
-		return failed.Err // the message already says what was requested
+	if failed, ok := errors.AsType[*url.Error](err); ok {
+		return nil, failed.Err // the caller's message already says what was requested
 	}
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(response.Body, 64<<10))
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("it responded with %s", response.Status)
-	}
-	return nil
+	return response, err
 }
 
 // checkAll checks several API servers at the same time, and returns the result for each.

@@ -35,7 +35,10 @@ func TestReadinessCheck(t *testing.T) {
 	defer web.Close()
 	address := netip.MustParseAddrPort(web.Listener.Addr().String())
 	dir := t.TempDir()
-	g := &readinessCheck{port: int(address.Port()), serverName: "example.com", caFile: filepath.Join(dir, "ca.crt"), tokenFile: filepath.Join(dir, "token")}
+	g := &directClient{
+		port: int(address.Port()), serverName: "example.com",
+		caFile: filepath.Join(dir, "ca.crt"), tokenFile: filepath.Join(dir, "token"),
+	}
 	write := func(path string, data []byte) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
@@ -45,7 +48,7 @@ func TestReadinessCheck(t *testing.T) {
 	write(g.caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}))
 	check := func(want string) {
 		t.Helper()
-		err := g.check(t.Context(), address.Addr())
+		err := g.ready(t.Context(), address.Addr())
 		if (err != nil) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %q", err, want)
 		}
@@ -70,7 +73,7 @@ func TestReadinessCheck(t *testing.T) {
 	g.caFile = filepath.Join(dir, "ca.crt")
 	write(g.caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: web.Certificate().Raw}))
 	web.Close()
-	if err := g.check(t.Context(), address.Addr()); err == nil || !strings.HasPrefix(err.Error(), "dial tcp "+address.String()+": ") {
+	if err := g.ready(t.Context(), address.Addr()); err == nil || !strings.HasPrefix(err.Error(), "dial tcp "+address.String()+": ") {
 		t.Errorf("an unreachable server: %v", err)
 	}
 }

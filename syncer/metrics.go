@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -25,45 +26,54 @@ type metrics struct {
 	address     *prometheus.GaugeVec
 	backup      *prometheus.GaugeVec
 	leader      prometheus.Gauge
+
+	serverExpiry, caExpiry, checkExpiry *prometheus.GaugeVec
+	etcdSize, etcdQuota                 *prometheus.GaugeVec
+
+	current []*prometheus.GaugeVec // the gauges that only the leader knows
 }
 
 func newMetrics() *metrics {
-	const namespace, balancer = "ha_syncer", "load_balancer"
-	m := &metrics{
-		registry: prometheus.NewRegistry(),
-		syncs: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: namespace, Name: "syncs_total", Help: "Checks and updates of a load balancer, by result.",
-		}, []string{balancer, "result"}),
-		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Namespace: namespace, Name: "sync_duration_seconds", Help: "Duration of checks and updates of a load balancer.",
-			Buckets: []float64{.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
-		}, []string{balancer}),
-		lastSuccess: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "last_success_timestamp_seconds",
-			Help: "Time when the load balancer was last up to date, or 0 if it never was.",
-		}, []string{balancer}),
-		servers: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "backend_servers", Help: "Servers of a backend by state: up, down, drain or maint.",
-		}, []string{balancer, "backend", "state"}),
-		controllers: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "controllers", Help: "Controllers by state: serving or leaving.",
-		}, []string{"state"}),
-		restarts: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Namespace: namespace, Name: "haproxy_restarts_total", Help: "Restarts and reloads of HAProxy.",
-		}, []string{balancer}),
-		address: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "virtual_address", Help: "1 for the load balancer that has the virtual address, 0 for the others.",
-		}, []string{balancer}),
-		backup: prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "backup_overdue_timestamp_seconds",
-			Help: "Time when the controller's latest scheduled backup becomes too old, or 0 if there is none.",
-		}, []string{"controller"}),
-		leader: prometheus.NewGauge(prometheus.GaugeOpts{
-			Namespace: namespace, Name: "leader", Help: "1 on the active replica, 0 on the others.",
-		}),
+	const namespace, balancer, controller = "ha_syncer", "load_balancer", "controller"
+	m := &metrics{registry: prometheus.NewRegistry()}
+	m.registry.MustRegister(collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	add := promauto.With(m.registry)
+	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
+		return add.NewCounterVec(prometheus.CounterOpts{Namespace: namespace, Name: name, Help: help}, labels)
 	}
-	m.registry.MustRegister(m.syncs, m.duration, m.lastSuccess, m.servers, m.controllers, m.restarts, m.address, m.backup, m.leader,
-		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	gauge := func(name, help string, labels ...string) *prometheus.GaugeVec {
+		return add.NewGaugeVec(prometheus.GaugeOpts{Namespace: namespace, Name: name, Help: help}, labels)
+	}
+	current := func(name, help string, labels ...string) *prometheus.GaugeVec {
+		g := gauge(name, help, labels...)
+		m.current = append(m.current, g)
+		return g
+	}
+
+	m.leader = gauge("leader", "1 on the active replica, 0 on the others.").WithLabelValues()
+	m.syncs = counter("syncs_total", "Checks and updates of a load balancer, by result.", balancer, "result")
+	m.duration = add.NewHistogramVec(prometheus.HistogramOpts{
+		Namespace: namespace, Name: "sync_duration_seconds", Help: "Duration of checks and updates of a load balancer.",
+		Buckets: []float64{.005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
+	}, []string{balancer})
+	m.lastSuccess = gauge("last_success_timestamp_seconds",
+		"Time when the load balancer was last up to date, or 0 if it never was.", balancer)
+	m.restarts = counter("haproxy_restarts_total", "Restarts and reloads of HAProxy.", balancer)
+	m.servers = current("backend_servers",
+		"Servers of a backend by state: up, down, drain or maint.", balancer, "backend", "state")
+	m.controllers = current("controllers", "Controllers by state: serving or leaving.", "state")
+	m.address = current("virtual_address",
+		"1 for the load balancer that has the virtual address, 0 for the others.", balancer)
+	m.backup = current("backup_overdue_timestamp_seconds",
+		"Time when the controller's latest scheduled backup becomes too old, or 0 if there is none.", controller)
+	m.serverExpiry = current("api_server_certificate_expiry_timestamp_seconds",
+		"Time when the certificate of the controller's API server expires.", controller)
+	m.caExpiry = current("ca_certificate_expiry_timestamp_seconds", "Time when the cluster's CA expires.")
+	m.checkExpiry = current("health_check_certificate_expiry_timestamp_seconds",
+		"Time when the client certificate of HAProxy's health checks expires.", balancer)
+	m.etcdSize = current("etcd_database_size_bytes", "Size of the controller's etcd database.", controller)
+	m.etcdQuota = current("etcd_quota_bytes", "Size of the database at which etcd stops accepting changes.")
 	return m
 }
 
@@ -92,6 +102,11 @@ func (m *metrics) observe(lb string, report *wire.Report) {
 	m.address.DeleteLabelValues(lb)
 	if report == nil {
 		return
+	}
+	if report.CertificateExpiry.IsZero() {
+		m.checkExpiry.DeleteLabelValues(lb)
+	} else {
+		m.checkExpiry.WithLabelValues(lb).Set(float64(report.CertificateExpiry.Unix()))
 	}
 	if report.VirtualAddress.IsValid() {
 		holders := 0.0
@@ -143,8 +158,7 @@ func (m *metrics) setControllers(controllers []Controller) {
 
 // reset deletes the metrics that only the leader knows.
 func (m *metrics) reset() {
-	m.servers.Reset()
-	m.controllers.Reset()
-	m.address.Reset()
-	m.backup.Reset()
+	for _, gauge := range m.current {
+		gauge.Reset()
+	}
 }

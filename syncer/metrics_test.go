@@ -48,7 +48,14 @@ func allMetrics() string {
 	}
 	report := haproxyWith(map[int]string{1: "up"})
 	report.VirtualAddress = netip.MustParseAddr("10.10.4.100")
+	report.CertificateExpiry = time.Now()
 	m.observe(lb, report)
+	for _, name := range []string{"cp1", "cp2"} {
+		m.serverExpiry.WithLabelValues(name)
+		m.etcdSize.WithLabelValues(name)
+	}
+	m.caExpiry.WithLabelValues()
+	m.etcdQuota.WithLabelValues()
 	m.setControllers([]Controller{{Name: "cp1", Backup: kube.Backup{Every: time.Hour}}, {Name: "cp2", Backup: kube.Backup{Every: time.Hour}}})
 	m.restarts.WithLabelValues(lb).Inc()
 	return scrape(m)
@@ -83,7 +90,7 @@ func TestAlertTestsUseExistingSeries(t *testing.T) {
 	}
 	have := allMetrics()
 	series := regexp.MustCompile(`series: '(.*?),?pod="[ab]"\}'`).FindAllStringSubmatch(string(text), -1)
-	if len(series) == 0 || len(series) != strings.Count(string(text), "{series:") {
+	if len(series) == 0 || len(series) != strings.Count(string(text), "series: '") {
 		t.Fatalf("%d series have a pod's name", len(series))
 	}
 	for _, match := range series {

@@ -108,7 +108,7 @@ func run(ctx context.Context, o Options, c *clients, servers *apiServers, open o
 	broadcaster.StartRecordingToSink(&corev1client.EventSinkImpl{Interface: c.core.Events("")})
 	events := broadcaster.NewRecorder(scheme.Scheme, corev1.EventSource{Component: "ha-syncer"})
 	status := newReporter(c.core.ConfigMaps(o.Namespace), events, o)
-	readiness := &readinessCheck{
+	direct := &directClient{
 		port: o.APIPort, serverName: o.APIServerName,
 		caFile: filepath.Join(o.ServiceAccount, "ca.crt"), tokenFile: filepath.Join(o.ServiceAccount, "token"),
 	}
@@ -136,8 +136,8 @@ func run(ctx context.Context, o Options, c *clients, servers *apiServers, open o
 	syncs := &liveness{}
 	lead := func(ctx context.Context) {
 		l := &loop{
-			options: o, open: open, controllers: controllers, held: command.held, check: readiness.check, metrics: m, liveness: syncs,
-			log: o.Log,
+			options: o, open: open, controllers: controllers, held: command.held, check: direct.ready,
+			metrics: m, liveness: syncs, log: o.Log,
 			publish: func(ctx context.Context, lb LoadBalancer, controllers []Controller, o outcome) {
 				webPage.observe(lb, o)
 				status.publish(ctx, lb, controllers, o)
@@ -147,7 +147,14 @@ func run(ctx context.Context, o Options, c *clients, servers *apiServers, open o
 		l.start()
 		leader.Store(l)
 		defer leader.Store(nil)
+		i := &inspector{
+			client: direct, configMaps: c.core.ConfigMaps(metav1.NamespaceSystem), controllers: members.controllers,
+			metrics: m, log: o.Log,
+		}
+		var inspecting sync.WaitGroup
+		inspecting.Go(func() { i.run(ctx) })
 		l.run(ctx)
+		inspecting.Wait()
 		m.reset()
 		webPage.reset()
 		status.reset()

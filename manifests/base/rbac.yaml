@@ -1,5 +1,5 @@
-# The syncer uses every permission here: it reads the controllers, their upgrades and the Lease of kubectl commands, elects a
-# leader, and reports its status. It can't read Secrets.
+# The syncer uses every permission here: it reads the controllers, their upgrades, the Lease of kubectl commands and
+# etcd's size and quota, elects a leader, and reports its status. It can't read Secrets.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -11,6 +11,8 @@ rules:
   - apiGroups: [autopilot.k0sproject.io]
     resources: [controlnodes]
     verbs: [list, watch]
+  - nonResourceURLs: [/metrics]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -20,7 +22,7 @@ roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: ha-synce
 subjects:
   - {kind: ServiceAccount, name: ha-syncer, namespace: kubectl-ha}
 ---
-# A kubectl command holds this Lease while it changes the control plane.
+# A kubectl command holds this Lease while it changes the control plane. It records etcd's quota in the ConfigMap.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -31,6 +33,10 @@ rules:
     resources: [leases]
     resourceNames: [kubectl-ha]
     verbs: [list, watch]
+  - apiGroups: [""]
+    resources: [configmaps]
+    resourceNames: [kubectl-ha]
+    verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

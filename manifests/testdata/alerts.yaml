@@ -140,3 +140,59 @@ tests:
             exp_annotations:
               summary: 0 load balancers have the virtual address of the API, instead of one
               description: 'To see what is wrong, run: kubectl ha-status -f FILE'
+
+  - name: after ten minutes, the certificates have 30 days left, except the one of cp2
+    interval: 30s
+    input_series:
+      - series: 'ha_syncer_api_server_certificate_expiry_timestamp_seconds{controller="cp1",pod="a"}'
+        values: 2592600x80
+      - series: 'ha_syncer_ca_certificate_expiry_timestamp_seconds{pod="a"}'
+        values: 2592600x80
+      - series: 'ha_syncer_health_check_certificate_expiry_timestamp_seconds{load_balancer="10.10.4.10:22",pod="a"}'
+        values: 2592600x80
+      - series: 'ha_syncer_api_server_certificate_expiry_timestamp_seconds{controller="cp2",pod="a"}'
+        values: 31536000x80
+    alert_rule_test:
+      - {eval_time: 24m, alertname: APIServerCertificateExpiring}
+      - {eval_time: 24m, alertname: CACertificateExpiring}
+      - {eval_time: 24m, alertname: HealthCheckCertificateExpiring}
+      - eval_time: 26m
+        alertname: APIServerCertificateExpiring
+        exp_alerts:
+          - exp_labels: {controller: 'cp1', severity: warning}
+            exp_annotations:
+              summary: The API server certificate of cp1 expires in less than 30 days
+              description: 'To renew it, run: kubectl ha-update -f FILE --restart'
+      - eval_time: 26m
+        alertname: CACertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: The CA of the cluster expires in less than 30 days
+              description: 'To replace it, see https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/'
+      - eval_time: 26m
+        alertname: HealthCheckCertificateExpiring
+        exp_alerts:
+          - exp_labels: {load_balancer: '10.10.4.10:22', severity: warning}
+            exp_annotations:
+              summary: The health check certificate of HAProxy on 10.10.4.10:22 expires in less than 30 days
+              description: 'To renew it, run: kubectl ha-init -f FILE'
+
+  - name: an etcd member grows to 85% of the quota after ten minutes, and the user raises the quota after thirty
+    interval: 30s
+    input_series:
+      - {series: 'ha_syncer_etcd_database_size_bytes{controller="cp1",pod="a"}', values: 790x80}
+      - {series: 'ha_syncer_etcd_database_size_bytes{controller="cp2",pod="a"}', values: 790x19 850x60}
+      - {series: 'ha_syncer_etcd_quota_bytes{pod="a"}', values: 1000x59 2000x20}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: EtcdAlmostFull}
+      - eval_time: 21m
+        alertname: EtcdAlmostFull
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: etcd has reached 85% of its quota
+              description: >-
+                To see what to do, run: kubectl ha-status -f FILE.
+                If you have already raised the quota, run: kubectl ha-init -f FILE
+      - {eval_time: 31m, alertname: EtcdAlmostFull}

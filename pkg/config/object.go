@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -158,6 +159,23 @@ func (o Object) SANs() []string {
 
 // PeerAddress returns spec.storage.etcd.peerAddress, or "".
 func (o Object) PeerAddress() string { return o.text("spec", "storage", "etcd", "peerAddress") }
+
+// EtcdQuota returns etcd's quota-backend-bytes. It's 0 if etcd uses its default, and negative if there's no limit.
+func (o Object) EtcdQuota() int64 {
+	const flag = "quota-backend-bytes"
+	value := fmt.Sprint(o.get("spec", "storage", "etcd", "extraArgs", flag))
+	rawArgs, _ := o.get("spec", "storage", "etcd", "rawArgs").([]any) // they come last, so they win
+	for i, arg := range rawArgs {
+		name, text, hasValue := strings.Cut(strings.TrimLeft(fmt.Sprint(arg), "-"), "=")
+		if name == flag && hasValue {
+			value = text
+		} else if name == flag && i+1 < len(rawArgs) {
+			value = fmt.Sprint(rawArgs[i+1])
+		}
+	}
+	quota, _ := strconv.ParseInt(value, 0, 64) // etcd doesn't start with an invalid one
+	return quota
+}
 
 // StorageType returns spec.storage.type; k0s's default is "etcd".
 func (o Object) StorageType() string {

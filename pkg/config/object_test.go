@@ -211,3 +211,18 @@ func TestCloneIsDeep(t *testing.T) {
 		t.Error("the clone of nil isn't nil")
 	}
 }
+
+func TestEtcdQuota(t *testing.T) {
+	extra := map[string]any{"quota-backend-bytes": "8589934592"}
+	for want, etcd := range map[int64]map[string]any{
+		0:          nil,
+		8589934592: {"extraArgs": extra, "rawArgs": []any{"--snapshot-count=5"}},
+		5:          {"extraArgs": extra, "rawArgs": []any{"--quota-backend-bytes=5"}},
+		-1:         {"rawArgs": []any{"--quota-backend-bytes", "-1"}},
+	} {
+		o := Object{"spec": map[string]any{"storage": map[string]any{"etcd": etcd}}}
+		if got := o.EtcdQuota(); got != want {
+			t.Errorf("%v: got %d, want %d", etcd, got, want)
+		}
+	}
+}

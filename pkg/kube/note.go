@@ -3,10 +3,13 @@ package kube
 import (
 	"context"
 	"fmt"
+	"maps"
+	"strconv"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 )
 
 // NoteName is the ConfigMap in kube-system with the addresses of the controllers and load balancers. Its entry NoteKey is
@@ -16,57 +19,79 @@ const (
 	NoteKey  = "cluster.yaml"
 
 	lastRemovedKey = "last-removed"
+	etcdQuotaKey   = "etcd-quota-bytes"
 )
+
+// Note is the content of the ConfigMap. It must not contain secrets, because every user with access to the ConfigMaps
+// in kube-system can read it.
+type Note struct {
+	File      string // a cluster file
+	EtcdQuota int64  // etcd's quota-backend-bytes, for the syncer's metrics; 0 is etcd's default
+}
+
+// ReadNote reads the ConfigMap from those in kube-system. If it doesn't exist, the result is empty.
+func ReadNote(ctx context.Context, configMaps corev1client.ConfigMapInterface) (Note, error) {
+	entries, err := noteEntries(ctx, configMaps)
+	quota, _ := strconv.ParseInt(entries[etcdQuotaKey], 10, 64) // an invalid one is replaced later
+	return Note{File: entries[NoteKey], EtcdQuota: quota}, err
+}
+
+// ConfigMaps returns the client for the ConfigMaps in kube-system.
+func (c *Cluster) ConfigMaps() corev1client.ConfigMapInterface {
+	return c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
+}
 
 // Note returns the cluster file from the ConfigMap, or "" if the ConfigMap doesn't exist.
 func (c *Cluster) Note(ctx context.Context) (string, error) {
-	return c.noteEntry(ctx, NoteKey)
+	note, err := ReadNote(ctx, c.ConfigMaps())
+	return note.File, err
 }
 
 // LastRemoved returns the name from SetLastRemoved, or "" if there's none.
 func (c *Cluster) LastRemoved(ctx context.Context) (string, error) {
-	return c.noteEntry(ctx, lastRemovedKey)
+	entries, err := noteEntries(ctx, c.ConfigMaps())
+	return entries[lastRemovedKey], err
 }
 
-func (c *Cluster) noteEntry(ctx context.Context, key string) (string, error) {
-	object, err := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, NoteName, metav1.GetOptions{})
+func noteEntries(ctx context.Context, configMaps corev1client.ConfigMapInterface) (map[string]string, error) {
+	object, err := configMaps.Get(ctx, NoteName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
-		return "", nil
+		return nil, nil
 	}
 	if err != nil {
-		return "", fmt.Errorf("reading ConfigMap %s/%s: %w", metav1.NamespaceSystem, NoteName, err)
+		return nil, fmt.Errorf("reading ConfigMap %s/%s: %w", metav1.NamespaceSystem, NoteName, err)
 	}
-	return object.Data[key], nil
+	return object.Data, nil
 }
 
-// WriteNote stores the text in the ConfigMap. It must not contain secrets, because every user with access to the ConfigMaps in
-// kube-system can read it.
-func (c *Cluster) WriteNote(ctx context.Context, text string) error {
-	return c.writeNoteEntry(ctx, NoteKey, text)
+// WriteNote stores the note in the ConfigMap.
+func (c *Cluster) WriteNote(ctx context.Context, note Note) error {
+	quota := strconv.FormatInt(note.EtcdQuota, 10)
+	return c.writeNoteEntries(ctx, map[string]string{NoteKey: note.File, etcdQuotaKey: quota})
 }
 
 // SetLastRemoved stores the name of the host that's being removed. Once nothing else is left of that host, this distinguishes a rerun of
 // the command from a misspelled name.
 func (c *Cluster) SetLastRemoved(ctx context.Context, name string) error {
-	return c.writeNoteEntry(ctx, lastRemovedKey, name)
+	return c.writeNoteEntries(ctx, map[string]string{lastRemovedKey: name})
 }
 
-func (c *Cluster) writeNoteEntry(ctx context.Context, key, text string) error {
-	maps := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
-	object, err := maps.Get(ctx, NoteName, metav1.GetOptions{})
+func (c *Cluster) writeNoteEntries(ctx context.Context, entries map[string]string) error {
+	configMaps := c.ConfigMaps()
+	object, err := configMaps.Get(ctx, NoteName, metav1.GetOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
-		_, err = maps.Create(ctx, &corev1.ConfigMap{
+		_, err = configMaps.Create(ctx, &corev1.ConfigMap{
 			ObjectMeta: metav1.ObjectMeta{Name: NoteName, Labels: map[string]string{"app.kubernetes.io/managed-by": "kubectl-ha"}},
-			Data:       map[string]string{key: text},
+			Data:       entries,
 		}, metav1.CreateOptions{})
 	case err == nil:
 		object = object.DeepCopy()
 		if object.Data == nil {
 			object.Data = map[string]string{}
 		}
-		object.Data[key] = text
-		_, err = maps.Update(ctx, object, metav1.UpdateOptions{})
+		maps.Copy(object.Data, entries)
+		_, err = configMaps.Update(ctx, object, metav1.UpdateOptions{})
 	}
 	if err != nil {
 		return fmt.Errorf("writing ConfigMap %s/%s: %w", metav1.NamespaceSystem, NoteName, err)

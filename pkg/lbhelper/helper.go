@@ -8,7 +8,9 @@ package lbhelper
 import (
 	"bytes"
 	"context"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -232,6 +234,20 @@ func hasAddress(address netip.Addr) bool {
 	})
 }
 
+// expiryOf returns when the first certificate in a file expires, or the zero time if it can't be read.
+func expiryOf(path string) time.Time {
+	text, _ := os.ReadFile(path) // then there's no block
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return time.Time{}
+	}
+	certificate, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return time.Time{}
+	}
+	return certificate.NotAfter
+}
+
 // report returns the state of HAProxy. It only includes the managed block, not the user's part of the file.
 func (h *Helper) report(current *haproxy.Current) *wire.Report {
 	r := &wire.Report{
@@ -240,6 +256,7 @@ func (h *Helper) report(current *haproxy.Current) *wire.Report {
 	for _, slot := range current.Slots {
 		r.Slots = append(r.Slots, wire.Slot{Name: slot.Name, Address: slot.Address, Enabled: slot.Enabled})
 	}
+	r.CertificateExpiry = expiryOf(h.policy.ClientFile)
 	r.VirtualAddress = h.policy.VirtualAddress
 	r.HasAddress = r.VirtualAddress.IsValid() && hasAddress(r.VirtualAddress)
 	if current.Runtime == nil {

@@ -3,11 +3,16 @@ package lbhelper
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
 	"encoding/json"
+	"encoding/pem"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper/wire"
@@ -80,6 +85,26 @@ func TestState(t *testing.T) {
 	response := newHost(t, "").send("{}")
 	if r := response.Report; r == nil || r.Managed || r.Running || r.Process != nil || r.MaxRemovalPercent != 34 || len(r.Networks) == 0 {
 		t.Errorf("%+v", response)
+	}
+}
+
+func TestStateHasTheExpiryOfTheCertificate(t *testing.T) {
+	h := newHost(t, "")
+	h.policy.ClientFile = filepath.Join(h.folder, "client.pem")
+	if got := h.send("{}").Report.CertificateExpiry; !got.IsZero() {
+		t.Errorf("without a file: got %s", got)
+	}
+	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	template := &x509.Certificate{NotAfter: time.Unix(2e9, 0)}
+	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err == nil {
+		err = os.WriteFile(h.policy.ClientFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := h.send("{}").Report.CertificateExpiry; !got.Equal(template.NotAfter) {
+		t.Errorf("got %s, want %s", got, template.NotAfter)
 	}
 }
 

@@ -57,6 +57,7 @@ func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbala
 				if err := newAttempt(cp, u, nodes).run(ctx, restart); err != nil {
 					return withRest(err, ordered[i+1:])
 				}
+				u.Controller.Config = u.Config
 			}
 			return nil
 		},

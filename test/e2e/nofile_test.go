@@ -116,7 +116,7 @@ func (s *site) withoutAFile() {
 
 func (s *site) writeNote(text string) {
 	s.t.Helper()
-	if err := s.api().WriteNote(s.t.Context(), text); err != nil {
+	if err := s.api().WriteNote(s.t.Context(), kube.Note{File: text}); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -6,8 +6,10 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/netip"
@@ -15,6 +17,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -324,6 +327,7 @@ func (s *site) samples(ctx context.Context, p *process, metric, label string) (m
 	}
 	samples := map[string]float64{}
 	for line := range strings.Lines(string(text)) {
+		line = strings.Replace(line, metric+" ", metric+"{} ", 1) // it has no labels
 		labels, found := strings.CutPrefix(line, metric+"{")
 		labels, value, ok := strings.Cut(labels, "} ")
 		if !found || !ok || !strings.Contains(labels, label) {
@@ -606,6 +610,7 @@ func TestSyncer(t *testing.T) {
 	})
 	before := s.sh(loadBalancer, "systemctl show -p MainPID haproxy")
 
+	t.Run("it has metrics about certificates and etcd", func(t *testing.T) { s.in(t).checkInspection(running) })
 	t.Run("an annotation drains a controller", func(t *testing.T) {
 		s := s.in(t)
 		s.must(s.api().MarkEtcdMember(t.Context(), guide[1], "a test"))
@@ -682,6 +687,32 @@ func TestSyncer(t *testing.T) {
 		t.Run("pods", func(t *testing.T) { s.in(t).checkPods() })
 	})
 	t.Run("kubectl apply -k", func(t *testing.T) { s.in(t).checkOverlay("ops") })
+}
+
+// checkInspection checks the metrics of a syncer with two controllers and one load balancer.
+func (s *site) checkInspection(p *process) {
+	s.t.Helper()
+	nextMonth := float64(time.Now().AddDate(0, 1, 0).Unix())
+	for metric, want := range map[string]struct {
+		count   int
+		atLeast float64
+	}{
+		"api_server_certificate_expiry_timestamp_seconds":   {2, nextMonth},
+		"ca_certificate_expiry_timestamp_seconds":           {1, nextMonth},
+		"health_check_certificate_expiry_timestamp_seconds": {1, nextMonth},
+		"etcd_database_size_bytes":                          {2, 100_000},
+		"etcd_quota_bytes":                                  {1, 2 << 30},
+	} {
+		s.eventually("the syncer exports "+metric, func(ctx context.Context) error {
+			samples, err := s.samples(ctx, p, "ha_syncer_"+metric, "")
+			values := slices.Sorted(maps.Values(samples))
+			if err != nil || len(values) != want.count || values[0] < want.atLeast {
+				return errors.Join(err, fmt.Errorf("got %v, want %+v", samples, want))
+			}
+			s.t.Logf("%s: %v", metric, samples)
+			return nil
+		})
+	}
 }
 
 // checkAllWrong restarts HAProxy with addresses that no host has, and checks that the syncer corrects them.

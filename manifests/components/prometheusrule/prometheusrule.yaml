@@ -41,6 +41,36 @@ spec:
           annotations:
             summary: 'The latest scheduled backup of {{ $labels.controller }} is too old'
             description: 'To see why, run this on the controller: journalctl -u kubectl-ha-backup'
+        - alert: APIServerCertificateExpiring
+          expr: min by (controller) (ha_syncer_api_server_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The API server certificate of {{ $labels.controller }} expires in less than 30 days'
+            description: 'To renew it, run: kubectl ha-update -f FILE --restart'
+        - alert: CACertificateExpiring
+          expr: min(ha_syncer_ca_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The CA of the cluster expires in less than 30 days'
+            description: 'To replace it, see https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/'
+        - alert: HealthCheckCertificateExpiring
+          expr: min by (load_balancer) (ha_syncer_health_check_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+          for: 15m
+          labels: {severity: warning}
+          annotations:
+            summary: 'The health check certificate of HAProxy on {{ $labels.load_balancer }} expires in less than 30 days'
+            description: 'To renew it, run: kubectl ha-init -f FILE'
+        - alert: EtcdAlmostFull
+          expr: max(ha_syncer_etcd_database_size_bytes) / max(ha_syncer_etcd_quota_bytes) >= 0.8
+          for: 10m
+          labels: {severity: warning}
+          annotations:
+            summary: 'etcd has reached {{ $value | humanizePercentage }} of its quota'
+            description: >-
+              To see what to do, run: kubectl ha-status -f FILE.
+              If you have already raised the quota, run: kubectl ha-init -f FILE
         - alert: LoadBalancerWithoutSyncer
           expr: absent(ha_syncer_leader == 1)
           for: 5m

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 )
@@ -64,6 +65,8 @@ type Report struct {
 	// VirtualAddress moves between the load balancers. It's invalid if there's none. HasAddress says that this host has it.
 	VirtualAddress netip.Addr `json:"virtualAddress,omitzero"`
 	HasAddress     bool       `json:"hasAddress,omitempty"`
+	// CertificateExpiry is when the client certificate of the health checks expires. It's zero if there's none.
+	CertificateExpiry time.Time `json:"certificateExpiry,omitzero"`
 	// Servers are the servers in the managed backends of the running process, including unused ones.
 	Servers []ServerState `json:"servers,omitempty"`
 	// Networks can contain the addresses of new servers, according to the policy.

@@ -48,14 +48,17 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 }
 
 // compareConfigMap returns the ConfigMap's content, and what it should be.
-func (cp *ControlPlane) compareConfigMap(ctx context.Context, leaving []etcd.Member) (k *kube.Cluster, before, now string, err error) {
+func (cp *ControlPlane) compareConfigMap(ctx context.Context, leaving []etcd.Member) (
+	k *kube.Cluster, before, now kube.Note, err error,
+) {
 	if k, err = cp.API(ctx); err != nil {
-		return nil, "", "", err
+		return nil, before, now, err
 	}
-	if before, err = k.Note(ctx); err != nil {
-		return nil, "", "", err
+	if before, err = kube.ReadNote(ctx, k.ConfigMaps()); err != nil {
+		return nil, before, now, err
 	}
-	now, err = cp.portableFile(ctx, before, leaving)
+	now.EtcdQuota = cp.sharedConfig().EtcdQuota()
+	now.File, err = cp.portableFile(ctx, before.File, leaving)
 	return k, before, now, err
 }
 

@@ -215,7 +215,7 @@ func TestLocate(t *testing.T) {
 		api := apiWith()
 		text := strings.NewReplacer("10.10.0.2", "10.10.9.2",
 			"{address: 10.10.1.2, user: root}}", "{address: 127.0.0.1, port: 2202}, privateAddress: "+address+"}")
-		if err := api.WriteNote(t.Context(), text.Replace(machinetest.ClusterFile)); err != nil {
+		if err := api.WriteNote(t.Context(), kube.Note{File: text.Replace(machinetest.ClusterFile)}); err != nil {
 			t.Fatal(err)
 		}
 		cp := inspect(t, w, etcdtest.New(), api)

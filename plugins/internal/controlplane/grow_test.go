@@ -257,7 +257,7 @@ func TestSaveHosts(t *testing.T) {
 		{Conn: config.Connection{SSH: &config.SSH{Address: "10.10.0.2", User: "old"}}, Role: config.RoleController},
 	}, ""))
 	if err == nil {
-		err = api.WriteNote(t.Context(), string(before))
+		err = api.WriteNote(t.Context(), kube.Note{File: string(before)})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -294,11 +294,17 @@ func TestSaveHosts(t *testing.T) {
 	if got := save(e.List()[2]); got != "root@10.10.0.2:22 root@10.10.1.2:22" {
 		t.Errorf("while cp4 leaves: got %s", got)
 	}
-	if err := api.WriteNote(t.Context(), "{"); err != nil {
+	if err := api.WriteNote(t.Context(), kube.Note{File: "{"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := save(); got != "root@10.10.0.2:22 root@10.10.1.2:22" {
 		t.Errorf("after an invalid ConfigMap: got %s", got)
+	}
+	storage := map[string]any{"etcd": map[string]any{"extraArgs": map[string]any{"quota-backend-bytes": "8000000000"}}}
+	cp.Seed.Config = config.Object{"spec": map[string]any{"storage": storage}}
+	save()
+	if note, err := kube.ReadNote(t.Context(), api.ConfigMaps()); err != nil || note.EtcdQuota != 8e9 {
+		t.Errorf("after etcd's quota was raised: got %d, %v", note.EtcdQuota, err)
 	}
 }
 

@@ -35,7 +35,9 @@ type apiServers struct {
 
 func newAPIServers(port int, last string, first []netip.Addr) *apiServers {
 	dialer := &net.Dialer{Timeout: dialTimeout}
-	a := &apiServers{port: port, dial: dialer.DialContext, last: last, some: make(chan struct{}), open: map[net.Conn]struct{}{}}
+	a := &apiServers{
+		port: port, dial: dialer.DialContext, last: last, some: make(chan struct{}), open: map[net.Conn]struct{}{},
+	}
 	a.found = sync.OnceFunc(func() { close(a.some) })
 	if last != "" {
 		a.found()
@@ -109,7 +111,8 @@ func (a *apiServers) DialContext(ctx context.Context, network, _ string) (net.Co
 func (a *apiServers) prefer(target string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	i := slices.IndexFunc(a.known, func(k netip.Addr) bool { return netip.AddrPortFrom(k, uint16(a.port)).String() == target })
+	isTarget := func(k netip.Addr) bool { return netip.AddrPortFrom(k, uint16(a.port)).String() == target }
+	i := slices.IndexFunc(a.known, isTarget)
 	if i > 0 {
 		a.known = slices.Concat(a.known[i:], a.known[:i])
 	}

@@ -148,7 +148,8 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 	}
 	up := serving(report)
 	removed := slices.DeleteFunc(slices.Clone(up), func(address netip.Addr) bool {
-		return slices.ContainsFunc(d.servers, func(want wire.BackendServer) bool { return want.Active && want.Address == address })
+		keeps := func(want wire.BackendServer) bool { return want.Active && want.Address == address }
+		return slices.ContainsFunc(d.servers, keeps)
 	})
 	if limit := wire.Removable(report.MaxRemovalPercent, len(up)); len(removed) > limit {
 		return &RefusedError{fmt.Sprintf("can't remove %s at once, because the limit is %d of %d healthy servers: remove them one by "+
@@ -156,7 +157,8 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 	}
 	// Servers that are still in HAProxy are already in d.vanished.
 	recent = slices.DeleteFunc(recent, func(address netip.Addr) bool { return slices.Contains(d.vanished, address) })
-	if limit := wire.Removable(report.MaxRemovalPercent, len(up)+len(recent)); len(d.vanished) > 0 && len(d.vanished)+len(recent) > limit {
+	limit := wire.Removable(report.MaxRemovalPercent, len(up)+len(recent))
+	if len(d.vanished) > 0 && len(d.vanished)+len(recent) > limit {
 		return &RefusedError{fmt.Sprintf("can't remove %s so soon after %s: their EtcdMembers disappeared within %s, and the limit is "+
 			"%d: wait if that's intended, or check 'kubectl get etcdmembers'", list(d.vanished), list(recent), removalWindow, limit)}
 	}

@@ -118,7 +118,9 @@ func (m *metrics) observe(lb string, report *wire.Report) {
 	counts := map[string]map[string]int{}
 	for _, s := range report.Servers {
 		if counts[s.Backend] == nil {
-			counts[s.Backend] = map[string]int{kube.ServerUp: 0, kube.ServerDown: 0, kube.ServerDrain: 0, kube.ServerMaint: 0}
+			counts[s.Backend] = map[string]int{
+				kube.ServerUp: 0, kube.ServerDown: 0, kube.ServerDrain: 0, kube.ServerMaint: 0,
+			}
 		}
 		if !s.Unused {
 			counts[s.Backend][stateOf(s)]++

@@ -34,7 +34,7 @@ import (
 type clients struct {
 	core    corev1client.CoreV1Interface
 	leases  coordinationv1client.CoordinationV1Interface
-	watched coordinationv1client.CoordinationV1Interface // for watching Leases; has no timeout, because that would end the watch
+	watched coordinationv1client.CoordinationV1Interface // for Leases; has no timeout, which would end the watch
 	objects dynamic.Interface
 	version func(context.Context) (string, error) // of the API server, such as "v1.36.3+k0s"
 }
@@ -66,9 +66,11 @@ func connect(o Options, servers *apiServers) (*clients, error) {
 	config := &rest.Config{
 		Host:            "https://" + o.APIServerName,
 		BearerTokenFile: filepath.Join(o.ServiceAccount, "token"),
-		TLSClientConfig: rest.TLSClientConfig{CAFile: filepath.Join(o.ServiceAccount, "ca.crt"), ServerName: o.APIServerName},
-		UserAgent:       "ha-syncer",
-		Dial:            servers.DialContext,
+		TLSClientConfig: rest.TLSClientConfig{
+			CAFile: filepath.Join(o.ServiceAccount, "ca.crt"), ServerName: o.APIServerName,
+		},
+		UserAgent: "ha-syncer",
+		Dial:      servers.DialContext,
 		// Updates from several load balancers must not delay the next change. The API server has its own limits.
 		QPS: -1,
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -50,17 +49,19 @@ func statusOf(lb LoadBalancer, controllers []Controller, o outcome) Status {
 		if s.Unused {
 			continue
 		}
-		i := slices.IndexFunc(status.Servers, func(have ServerStatus) bool { return have.Address == s.Address.String() })
+		address := s.Address.String()
+		i := slices.IndexFunc(status.Servers, func(have ServerStatus) bool { return have.Address == address })
 		if i < 0 {
 			name := cmp.Or(nameAt(controllers, s.Address), s.Slot)
-			status.Servers = append(status.Servers, ServerStatus{Name: name, Address: s.Address.String(), State: stateOf(s)})
+			status.Servers = append(status.Servers, ServerStatus{Name: name, Address: address, State: stateOf(s)})
 			continue
 		}
 		if slices.Index(order, stateOf(s)) > slices.Index(order, status.Servers[i].State) {
 			status.Servers[i].State = stateOf(s)
 		}
 	}
-	slices.SortFunc(status.Servers, func(a, b ServerStatus) int { return strings.Compare(a.Name+a.Address, b.Name+b.Address) })
+	byName := func(a, b ServerStatus) int { return strings.Compare(a.Name+a.Address, b.Name+b.Address) }
+	slices.SortFunc(status.Servers, byName)
 	return status
 }
 
@@ -141,7 +142,7 @@ func (t *reporter) announce(lb LoadBalancer, controllers []Controller, before, s
 	t.log.Log(context.Background(), level, "load balancer status changed",
 		"loadBalancer", lb.Address, "result", status.Result, "message", status.Message)
 	if (status.Result != before.Result || status.Message != before.Message) && o.err != nil && o.result != postponed {
-		t.events.Event(t.about(), corev1.EventTypeWarning, reasonOf(o.result), fmt.Sprintf("%s: %s", lb.Address, status.Message))
+		t.events.Event(t.about(), corev1.EventTypeWarning, reasonOf(o.result), lb.Address+": "+status.Message)
 	}
 	if o.report == nil {
 		return

@@ -40,7 +40,8 @@ func newUpgrades(changed func()) *upgrades {
 
 // run watches the ControlNodes until ctx ends.
 func (u *upgrades) run(ctx context.Context, objects dynamic.Interface, serverVersion func(context.Context) (string, error)) {
-	newReflector("ControlNode", controlNodeLister(objects, serverVersion), &unstructured.Unstructured{}, u).RunWithContext(ctx)
+	lister := controlNodeLister(objects, serverVersion)
+	newReflector("ControlNode", lister, &unstructured.Unstructured{}, u).RunWithContext(ctx)
 }
 
 // drain marks the controller that's being upgraded as leaving. It never marks more than one, or the only one.
@@ -50,7 +51,8 @@ func (u *upgrades) drain(controllers []Controller) []Controller {
 	marked := slices.Clone(controllers)
 	for i, c := range marked {
 		began, upgrading := u.since[strings.ToLower(c.Name)]
-		others := slices.ContainsFunc(marked, func(other Controller) bool { return other.Name != c.Name && !other.Leaving })
+		remains := func(other Controller) bool { return other.Name != c.Name && !other.Leaving }
+		others := slices.ContainsFunc(marked, remains)
 		if upgrading && u.now().Sub(began) < upgradeTimeout && others && !c.Leaving {
 			marked[i].Leaving, marked[i].Upgrading = true, true
 			break

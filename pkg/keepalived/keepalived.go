@@ -27,8 +27,9 @@ const (
 
 // Router is a load balancer that takes part in VRRP.
 type Router struct {
-	Name       string                    // for errors
-	Address    netip.Addr                // its own address, which is preferred to others in the same network; may be invalid
+	Name string // for errors
+	// Address is its own address, which is preferred to others in the same network. It may be invalid.
+	Address    netip.Addr
 	Interfaces map[string][]netip.Prefix // the addresses of each interface
 	Included   []byte                    // the file at IncludedPath; nil if there's none
 	Others     []byte                    // all other configuration files of keepalived
@@ -68,7 +69,8 @@ func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 		for _, name := range slices.Sorted(maps.Keys(h.Interfaces)) {
 			for _, own := range h.Interfaces[name] {
 				// An interface can also have other virtual addresses, which may move.
-				if own.Addr() != address && own.Contains(address) && (!instance.Source.IsValid() || own.Addr() == h.Address) {
+				preferred := !instance.Source.IsValid() || own.Addr() == h.Address
+				if own.Addr() != address && own.Contains(address) && preferred {
 					instance.Interface, instance.Source = name, own.Addr()
 					instance.Address = netip.PrefixFrom(address, own.Bits())
 				}

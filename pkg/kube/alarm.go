@@ -14,7 +14,8 @@ var ErrAlarm = errors.New("etcd accepts no writes because of an alarm: run `kube
 // cluster. NOSPACE blocks adding and changing keys, and CORRUPT blocks everything (etcd v3.6.14, server/etcdserver/apply).
 func markAlarm(err error) error {
 	refusals := []string{"etcdserver: mvcc: database space exceeded", "etcdserver: corrupt cluster"}
-	if err != nil && slices.ContainsFunc(refusals, func(text string) bool { return strings.Contains(err.Error(), text) }) {
+	mentions := func(text string) bool { return strings.Contains(err.Error(), text) }
+	if err != nil && slices.ContainsFunc(refusals, mentions) {
 		return fmt.Errorf("%w: %w", ErrAlarm, err)
 	}
 	return err

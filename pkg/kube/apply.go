@@ -49,7 +49,8 @@ func (c *Cluster) Stale(ctx context.Context, objects ...*unstructured.Unstructur
 
 // changes uses a server-side dry run to find out whether applying the object would change anything.
 func (c *Cluster) changes(ctx context.Context, object *unstructured.Unstructured) (bool, error) {
-	before, err := c.Dynamic.Resource(resourceOf(object)).Namespace(object.GetNamespace()).Get(ctx, object.GetName(), metav1.GetOptions{})
+	client := c.Dynamic.Resource(resourceOf(object)).Namespace(object.GetNamespace())
+	before, err := client.Get(ctx, object.GetName(), metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		return true, nil
 	}
@@ -69,7 +70,8 @@ func (c *Cluster) changes(ctx context.Context, object *unstructured.Unstructured
 
 func (c *Cluster) apply(ctx context.Context, object *unstructured.Unstructured, options metav1.ApplyOptions) (*unstructured.Unstructured, error) {
 	options.FieldManager, options.Force = fieldManager, true
-	return c.Dynamic.Resource(resourceOf(object)).Namespace(object.GetNamespace()).Apply(ctx, object.GetName(), object, options)
+	client := c.Dynamic.Resource(resourceOf(object)).Namespace(object.GetNamespace())
+	return client.Apply(ctx, object.GetName(), object, options)
 }
 
 // resourceOf derives the resource from the object's kind. That works for all of Kubernetes's own kinds.

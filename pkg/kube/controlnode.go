@@ -44,7 +44,7 @@ func ControlNodeOf(object *unstructured.Unstructured) ControlNode {
 		} `json:"status"`
 	}
 	err := json.Unmarshal([]byte(object.GetAnnotations()[upgradeSignal]), &signal)
-	upgrading := err == nil && signal.Command.K0sUpdate != nil &&
-		slices.Contains([]string{"Downloading", "Cordoning", "ApplyingUpdate", "Restart", "UnCordoning"}, signal.Status.Status)
+	phases := []string{"Downloading", "Cordoning", "ApplyingUpdate", "Restart", "UnCordoning"}
+	upgrading := err == nil && signal.Command.K0sUpdate != nil && slices.Contains(phases, signal.Status.Status)
 	return ControlNode{Name: object.GetName(), Version: version, Upgrading: upgrading}
 }

@@ -17,21 +17,27 @@ import (
 // DeleteNode deletes a Node. Kubernetes deletes its pods up to a minute later (Kubernetes v1.36, pkg/controller/podgc), and only then
 // replaces them. So this deletes the syncer's pods at once. That's safe even if they still run, because they elect a leader.
 func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
-	if err := deleteError("Node", name, c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{})); err != nil {
+	err := c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{})
+	if err := deleteError("Node", name, err); err != nil {
 		return err
 	}
-	pods := metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=" + SyncerName, FieldSelector: "spec.nodeName=" + name}
-	return deleteError("the syncer's pods on", name, c.Client.CoreV1().Pods(SyncerNamespace).DeleteCollection(ctx, *metav1.NewDeleteOptions(0), pods))
+	pods := metav1.ListOptions{
+		LabelSelector: "app.kubernetes.io/name=" + SyncerName, FieldSelector: "spec.nodeName=" + name,
+	}
+	err = c.Client.CoreV1().Pods(SyncerNamespace).DeleteCollection(ctx, *metav1.NewDeleteOptions(0), pods)
+	return deleteError("the syncer's pods on", name, err)
 }
 
 // DeleteControlNode deletes a ControlNode, k0s's object for a controller.
 func (c *Cluster) DeleteControlNode(ctx context.Context, name string) error {
-	return deleteError("ControlNode", name, c.Dynamic.Resource(ControlNodesResource()).Delete(ctx, name, metav1.DeleteOptions{}))
+	err := c.Dynamic.Resource(ControlNodesResource()).Delete(ctx, name, metav1.DeleteOptions{})
+	return deleteError("ControlNode", name, err)
 }
 
 // DeleteEtcdMember deletes an EtcdMember, k0s's object for an etcd member. Remove the member itself first, because this doesn't.
 func (c *Cluster) DeleteEtcdMember(ctx context.Context, name string) error {
-	return deleteError("EtcdMember", name, c.Dynamic.Resource(EtcdMembersResource()).Delete(ctx, name, metav1.DeleteOptions{}))
+	err := c.Dynamic.Resource(EtcdMembersResource()).Delete(ctx, name, metav1.DeleteOptions{})
+	return deleteError("EtcdMember", name, err)
 }
 
 // DeleteController deletes all objects of a controller that's no longer an etcd member. The EtcdMember goes last, because after an
@@ -60,7 +66,8 @@ const (
 // DeleteControllerLease deletes a controller's own Lease.
 func (c *Cluster) DeleteControllerLease(ctx context.Context, name string) error {
 	leases := c.Client.CoordinationV1().Leases(controllerLeaseNamespace)
-	return deleteError("Lease", controllerLeasePrefix+name, leases.Delete(ctx, controllerLeasePrefix+name, metav1.DeleteOptions{}))
+	own := controllerLeasePrefix + name
+	return deleteError("Lease", own, leases.Delete(ctx, own, metav1.DeleteOptions{}))
 }
 
 // DeleteLeaderLeases deletes the Leases with which k0s, kube-controller-manager and kube-scheduler elect their leaders. After all holders were
@@ -76,7 +83,8 @@ func (c *Cluster) DeleteLeaderLeases(ctx context.Context) error {
 			if !isLeaderLease(lease) {
 				continue
 			}
-			if err := deleteError("Lease", lease.Name, leases.Delete(ctx, lease.Name, metav1.DeleteOptions{})); err != nil {
+			err := leases.Delete(ctx, lease.Name, metav1.DeleteOptions{})
+			if err := deleteError("Lease", lease.Name, err); err != nil {
 				return err
 			}
 		}
@@ -87,7 +95,8 @@ func (c *Cluster) DeleteLeaderLeases(ctx context.Context) error {
 // isLeaderLease tells the control plane's Leases from those of Nodes, which have owners and can have any name.
 func isLeaderLease(lease coordinationv1.Lease) bool {
 	return len(lease.OwnerReferences) == 0 &&
-		(strings.HasPrefix(lease.Name, "k0s-") || lease.Name == "kube-controller-manager" || lease.Name == "kube-scheduler")
+		(strings.HasPrefix(lease.Name, "k0s-") ||
+			lease.Name == "kube-controller-manager" || lease.Name == "kube-scheduler")
 }
 
 func deleteError(kind, name string, err error) error {
@@ -100,8 +109,9 @@ func deleteError(kind, name string, err error) error {
 // DeleteSyncer deletes the syncer's SSH key and its Deployment.
 func (c *Cluster) DeleteSyncer(ctx context.Context, secret string) error {
 	options := metav1.DeleteOptions{}
-	if err := deleteError("Secret", secret, c.Client.CoreV1().Secrets(SyncerNamespace).Delete(ctx, secret, options)); err != nil {
+	secrets, deployments := c.Client.CoreV1().Secrets(SyncerNamespace), c.Client.AppsV1().Deployments(SyncerNamespace)
+	if err := deleteError("Secret", secret, secrets.Delete(ctx, secret, options)); err != nil {
 		return err
 	}
-	return deleteError("Deployment", SyncerName, c.Client.AppsV1().Deployments(SyncerNamespace).Delete(ctx, SyncerName, options))
+	return deleteError("Deployment", SyncerName, deployments.Delete(ctx, SyncerName, options))
 }

@@ -74,7 +74,8 @@ func (c *Cluster) ForgetBackups(ctx context.Context) error {
 		if m.Backup == (Backup{}) {
 			continue
 		}
-		if err := c.annotateEtcdMember(ctx, m.Name, map[string]any{BackupIntervalAnnotation: nil, LastBackupAnnotation: nil}); err != nil {
+		removed := map[string]any{BackupIntervalAnnotation: nil, LastBackupAnnotation: nil}
+		if err := c.annotateEtcdMember(ctx, m.Name, removed); err != nil {
 			return err
 		}
 	}
@@ -85,7 +86,8 @@ func (c *Cluster) ForgetBackups(ctx context.Context) error {
 func (c *Cluster) annotateEtcdMember(ctx context.Context, name string, annotations map[string]any) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
 	if err == nil {
-		_, err = c.Dynamic.Resource(EtcdMembersResource()).Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+		members := c.Dynamic.Resource(EtcdMembersResource())
+		_, err = members.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
 	}
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("annotating EtcdMember %s: %w", name, err)

@@ -26,7 +26,8 @@ func (c *Cluster) CheckKonnectivity(ctx context.Context) error {
 	if err != nil || len(nodes.Items) == 0 {
 		return nil //nolint:nilerr // see above
 	}
-	_, err = c.Client.CoreV1().RESTClient().Get().Resource("nodes").Name(nodes.Items[0].Name).SubResource("proxy").Suffix("healthz").DoRaw(ctx)
+	node := c.Client.CoreV1().RESTClient().Get().Resource("nodes").Name(nodes.Items[0].Name)
+	_, err = node.SubResource("proxy").Suffix("healthz").DoRaw(ctx)
 	if err != nil && strings.Contains(err.Error(), noAgent) {
 		return errors.New("no konnectivity agent is connected to it")
 	}
@@ -46,13 +47,15 @@ func (c *Cluster) AgentKeepalive(ctx context.Context) (bool, error) {
 }
 
 func hasKeepalive(d *appsv1.DaemonSet) bool {
-	return slices.ContainsFunc(d.Spec.Template.Spec.Containers[0].Args, func(arg string) bool { return strings.HasPrefix(arg, "--keepalive-time") })
+	isKeepalive := func(arg string) bool { return strings.HasPrefix(arg, "--keepalive-time") }
+	return slices.ContainsFunc(d.Spec.Template.Spec.Containers[0].Args, isKeepalive)
 }
 
 // UpdateAgents lets the API server apply its admission policies to the DaemonSet of konnectivity's agents. It returns an error if they still
 // don't check idle connections, because API servers take about a second to notice a new policy.
 func (c *Cluster) UpdateAgents(ctx context.Context) error {
-	d, err := c.Client.AppsV1().DaemonSets(metav1.NamespaceSystem).Patch(ctx, agents, types.MergePatchType, []byte("{}"), metav1.PatchOptions{})
+	daemonSets := c.Client.AppsV1().DaemonSets(metav1.NamespaceSystem)
+	d, err := daemonSets.Patch(ctx, agents, types.MergePatchType, []byte("{}"), metav1.PatchOptions{})
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil

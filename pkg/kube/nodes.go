@@ -123,5 +123,6 @@ func NoNetwork(nodes []Node) bool {
 // onlyLacksNetwork reports whether a kubelet gives a missing network plugin as the only reason why its Node isn't ready. It writes several
 // reasons in brackets (kubelet, pkg/kubelet/nodestatus).
 func onlyLacksNetwork(message string) bool {
-	return strings.HasPrefix(message, "container runtime network not ready") && strings.Contains(message, "NetworkPluginNotReady")
+	return strings.HasPrefix(message, "container runtime network not ready") &&
+		strings.Contains(message, "NetworkPluginNotReady")
 }

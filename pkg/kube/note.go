@@ -82,8 +82,10 @@ func (c *Cluster) writeNoteEntries(ctx context.Context, entries map[string]strin
 	switch {
 	case apierrors.IsNotFound(err):
 		_, err = configMaps.Create(ctx, &corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Name: NoteName, Labels: map[string]string{"app.kubernetes.io/managed-by": "kubectl-ha"}},
-			Data:       entries,
+			ObjectMeta: metav1.ObjectMeta{
+				Name: NoteName, Labels: map[string]string{"app.kubernetes.io/managed-by": "kubectl-ha"},
+			},
+			Data: entries,
 		}, metav1.CreateOptions{})
 	case err == nil:
 		object = object.DeepCopy()

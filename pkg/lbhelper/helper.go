@@ -128,7 +128,8 @@ func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response
 		return &wire.Response{Report: h.report(current)}, nil
 	}
 	if !current.Running && !hasEmptyFile(current) {
-		return nil, &wire.Error{Kind: wire.Stopped, Message: "HAProxy isn't running: start it with `systemctl start haproxy`"}
+		const message = "HAProxy isn't running: start it with `systemctl start haproxy`"
+		return nil, &wire.Error{Kind: wire.Stopped, Message: message}
 	}
 	if plan.Actions[0].Kind != haproxy.ActWrite {
 		// An invalid file would otherwise only be noticed when the new one is validated, after the first runtime changes.
@@ -158,7 +159,8 @@ func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response
 func (h *Helper) closeStuck(ctx context.Context, runtime *haproxy.Runtime) error {
 	for _, s := range runtime.Stuck() {
 		h.log(fmt.Sprintf("%s: close its connections, because it has been down for %s", s.Address, s.LastChange))
-		if err := h.balancer.ShutdownSessions(ctx, haproxy.BackendServer{Name: s.Slot, Address: s.Address}); err != nil {
+		server := haproxy.BackendServer{Name: s.Slot, Address: s.Address}
+		if err := h.balancer.ShutdownSessions(ctx, server); err != nil {
 			return err
 		}
 	}
@@ -174,7 +176,8 @@ func hasEmptyFile(current *haproxy.Current) bool {
 // checkFile checks that HAProxy could restart with its current file. It does this once per content, before runtime changes and if
 // there's nothing to change. Someone may have broken the file by hand, which HAProxy only notices when it reloads.
 func (h *Helper) checkFile(ctx context.Context, current *haproxy.Current) error {
-	if valid, err := os.ReadFile(h.validPath()); len(current.Config) == 0 || err == nil && bytes.Equal(valid, current.Hash[:]) {
+	if valid, err := os.ReadFile(h.validPath()); len(current.Config) == 0 ||
+		err == nil && bytes.Equal(valid, current.Hash[:]) {
 		return nil
 	}
 	err := h.balancer.Validate(ctx, current.Config)
@@ -215,7 +218,8 @@ func asError(err error) *wire.Error {
 	switch {
 	case errors.As(err, &answer):
 		return answer
-	case errors.As(err, &last), errors.As(err, &conflict), errors.As(err, &invalid), errors.Is(err, haproxy.ErrNoActiveServer):
+	case errors.As(err, &last), errors.As(err, &conflict), errors.As(err, &invalid),
+		errors.Is(err, haproxy.ErrNoActiveServer):
 		kind = wire.Refused
 	case errors.As(err, &unchecked):
 		kind = wire.Unchecked

@@ -157,7 +157,8 @@ func removed(current *haproxy.Current, servers []haproxy.BackendServer) (up int,
 			continue
 		}
 		up++
-		if !slices.ContainsFunc(servers, func(want haproxy.BackendServer) bool { return want.Active && want.Address == address }) {
+		keeps := func(want haproxy.BackendServer) bool { return want.Active && want.Address == address }
+		if !slices.ContainsFunc(servers, keeps) {
 			gone = append(gone, address.String())
 		}
 	}

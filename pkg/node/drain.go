@@ -83,7 +83,8 @@ func (d *Drainer) protectEmptyDirs(pod corev1.Pod) drain.PodDeleteStatus {
 // metrics-server creates at every start. The check uses the service account rather than labels: any pod can have those labels,
 // but only users who can create pods in kube-system can use that account.
 func isScratch(pod *corev1.Pod, volume string) bool {
-	return pod.Namespace == metav1.NamespaceSystem && pod.Spec.ServiceAccountName == "metrics-server" && volume == "tmp-dir"
+	isMetricsServer := pod.Namespace == metav1.NamespaceSystem && pod.Spec.ServiceAccountName == "metrics-server"
+	return isMetricsServer && volume == "tmp-dir"
 }
 
 // lines passes on kubectl's output line by line.

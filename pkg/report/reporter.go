@@ -111,7 +111,10 @@ func (r *Reporter) StepDone(index, total int, s step.Step, elapsed time.Duration
 
 // StepFailed is called by step.Run.
 func (r *Reporter) StepFailed(index, total int, s step.Step, elapsed time.Duration, err error) {
-	r.send(event{Kind: stepFailed, Step: index + 1, Of: total, ID: s.ID, Title: s.Title, Seconds: elapsed.Seconds(), Error: err.Error()})
+	r.send(event{
+		Kind: stepFailed, Step: index + 1, Of: total, ID: s.ID, Title: s.Title, Seconds: elapsed.Seconds(),
+		Error: err.Error(),
+	})
 }
 
 // StepUndone is called by step.Run.

@@ -79,7 +79,8 @@ func marksFor(getenv func(string) string) marks {
 	}
 	locale = strings.ToLower(locale)
 	if strings.Contains(locale, "utf-8") || strings.Contains(locale, "utf8") {
-		return marks{"✓", "✗", "!", "└", "…", "├─ ", "└─ ", "│  ", []string{"⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"}}
+		spinner := []string{"⠋", "⠙", "⠹", "⠸", "⠼", "⠴", "⠦", "⠧", "⠇", "⠏"}
+		return marks{"✓", "✗", "!", "└", "…", "├─ ", "└─ ", "│  ", spinner}
 	}
 	return marks{"+", "x", "!", " ", "...", "|- ", "`- ", "|  ", []string{"|", "/", "-", "\\"}}
 }

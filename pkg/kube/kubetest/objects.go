@@ -26,21 +26,25 @@ func New(objects ...runtime.Object) (*fake.Clientset, *dynamicfake.FakeDynamicCl
 		{Group: "autopilot.k0sproject.io", Version: "v1beta2", Resource: "controlnodes"}: "ControlNodeList",
 		{Group: "etcd.k0sproject.io", Version: "v1beta1", Resource: "etcdmembers"}:       "EtcdMemberList",
 	}
-	return fake.NewClientset(typed...), dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), kinds, custom...)
+	dynamic := dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), kinds, custom...)
+	return fake.NewClientset(typed...), dynamic
 }
 
 // Controller returns a controller's Node, ControlNode and EtcdMember. The member ID is in hexadecimal.
 func Controller(name, address, memberID string) []runtime.Object {
 	return []runtime.Object{
 		&corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"node.k0sproject.io/role": "control-plane"}},
+			ObjectMeta: metav1.ObjectMeta{
+				Name: name, Labels: map[string]string{"node.k0sproject.io/role": "control-plane"},
+			},
 			Status: corev1.NodeStatus{
 				Addresses:  []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: address}},
 				Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
 			},
 		},
 		Object("autopilot.k0sproject.io/v1beta2", "ControlNode", name, nil),
-		Object("etcd.k0sproject.io/v1beta1", "EtcdMember", name, map[string]any{"peerAddress": address, "memberID": memberID}),
+		Object("etcd.k0sproject.io/v1beta1", "EtcdMember", name,
+			map[string]any{"peerAddress": address, "memberID": memberID}),
 	}
 }
 

@@ -17,7 +17,7 @@ const (
 	ExitError       = 1
 	ExitUsage       = 2
 	ExitRefused     = 3 // continuing would be unsafe
-	ExitRetry       = 4 // another command is running, or a host or the API is unreachable: the same command may work later
+	ExitRetry       = 4 // another command is running, or a host or the API is unreachable: it may work later
 	ExitInterrupted = 130
 )
 

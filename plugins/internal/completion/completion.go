@@ -112,7 +112,8 @@ func matching(candidates []candidate, args []string, prefix string) []cobra.Comp
 	var words []cobra.Completion
 	var seen []string
 	for _, c := range candidates {
-		if c.word == "" || !strings.HasPrefix(c.word, prefix) || slices.Contains(args, c.word) || slices.Contains(seen, c.word) {
+		used := slices.Contains(args, c.word) || slices.Contains(seen, c.word)
+		if c.word == "" || !strings.HasPrefix(c.word, prefix) || used {
 			continue
 		}
 		if strings.ContainsAny(c.word, "\n$`") || report.Printable(c.word) != c.word {

@@ -28,7 +28,9 @@ func (f flags) value(name string) string {
 // kube returns the kubectl flags that select a cluster.
 func (f flags) kube() *genericclioptions.ConfigFlags {
 	kubeconfig, context, cluster, user := f.value("kubeconfig"), f.value("context"), f.value("cluster"), f.value("user")
-	return &genericclioptions.ConfigFlags{KubeConfig: &kubeconfig, Context: &context, ClusterName: &cluster, AuthInfoName: &user}
+	return &genericclioptions.ConfigFlags{
+		KubeConfig: &kubeconfig, Context: &context, ClusterName: &cluster, AuthInfoName: &user,
+	}
 }
 
 // namesKubeconfig reports whether a flag selects the kubeconfig, or something in it.

@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -72,7 +70,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 		if err != nil {
 			return nil, "", h.At(err)
 		}
-		if included == nil && slices.Contains(h.Facts.Addresses, address) || keepalived.Assigns([]byte(others), address) {
+		hasItAnyway := included == nil && slices.Contains(h.Facts.Addresses, address)
+		if hasItAnyway || keepalived.Assigns([]byte(others), address) {
 			return nil, fmt.Sprintf("%s already assigns %s by other means", h.Conn.Name(), address), nil
 		}
 		own, _ := netip.ParseAddr(h.Entry.Address()) // it may be a hostname
@@ -107,7 +106,7 @@ func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool,
 		return h.checkPackage(ctx, keepalivedPackage)
 	}))
 	if !slices.ContainsFunc(plan, func(a assignment) bool { return !a.isNew() }) { // otherwise, the others have it
-		if err := checkUnused(ctx, lb.Hosts[0].Conn, plan[0].after.Address.Addr(), lb.Config.Ports.KubeAPI); err != nil {
+		if err := checkUnused(ctx, lb.Hosts[0].Conn, lb.VirtualAddress(), lb.Config.Ports.KubeAPI); err != nil {
 			problems = append(problems, err)
 		}
 	}
@@ -123,7 +122,7 @@ func checkUnused(ctx context.Context, from machine.Conn, address netip.Addr, por
 	}
 	trying, cancel := context.WithTimeout(ctx, machine.DialTimeout)
 	defer cancel()
-	if conn, err := from.DialContext(trying, "tcp", net.JoinHostPort(address.String(), strconv.Itoa(port))); err == nil {
+	if conn, err := from.DialContext(trying, "tcp", hostPort(address.String(), port)); err == nil {
 		_ = conn.Close()
 	}
 	neighbor, err := from.Output(ctx, shell.Format("ip neigh show to %s", address), nil)

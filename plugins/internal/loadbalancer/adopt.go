@@ -66,7 +66,8 @@ func (h *HAProxyMachine) reaches(ctx context.Context, server string, controllers
 	name, _, _ := net.SplitHostPort(server)
 	addresses, _ := machine.Resolve(ctx, h.Conn, name) // if this fails, HAProxy can't reach the server either
 	// Some addresses exist on several hosts, such as Docker's 172.17.0.1. If this host has one, HAProxy reaches this host.
-	if slices.ContainsFunc(addresses, func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(h.Facts.Addresses, a) }) {
+	isLocal := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(h.Facts.Addresses, a) }
+	if slices.ContainsFunc(addresses, isLocal) {
 		own, _ := netip.ParseAddr(h.Entry.Address())
 		return slices.Contains(controllers, own)
 	}

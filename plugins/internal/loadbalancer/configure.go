@@ -78,7 +78,8 @@ func (h *HAProxyMachine) planFrom(current *haproxy.Current, servers Servers) (*h
 func enabledOthers(current *haproxy.Current, list []haproxy.BackendServer) []haproxy.BackendServer {
 	var others []haproxy.BackendServer
 	for _, slot := range current.Slots {
-		listed := slices.ContainsFunc(list, func(s haproxy.BackendServer) bool { return s.Address == slot.Address || s.Name == slot.Name })
+		matches := func(s haproxy.BackendServer) bool { return s.Address == slot.Address || s.Name == slot.Name }
+		listed := slices.ContainsFunc(list, matches)
 		if slot.Used() && slot.Enabled && !listed {
 			others = append(others, haproxy.BackendServer{Name: slot.Name, Address: slot.Address, Active: true})
 		}

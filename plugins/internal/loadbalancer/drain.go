@@ -23,8 +23,9 @@ type Target struct {
 }
 
 // inState returns the target's servers that are in one of the states. It returns an error if HAProxy doesn't respond.
-func (lb *LoadBalancer) inState(ctx context.Context, h *HAProxyMachine, t Target, states ...haproxy.AdminState) (*haproxy.Balancer,
-	[]haproxy.BackendServer, error) {
+func (lb *LoadBalancer) inState(
+	ctx context.Context, h *HAProxyMachine, t Target, states ...haproxy.AdminState,
+) (*haproxy.Balancer, []haproxy.BackendServer, error) {
 	client, current, err := lb.current(ctx, h)
 	if err != nil {
 		return nil, nil, err

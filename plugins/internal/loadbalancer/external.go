@@ -77,7 +77,8 @@ func (k external) Add(id, title string, servers, _ Servers) step.Step {
 // awaitForwarding waits until connections on every port have reached all of the servers.
 func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers []haproxy.BackendServer) error {
 	presented := map[int][]string{} // of all probes, because a single one may miss a server
-	return cp.AwaitEvery(ctx, probeInterval, "the load balancer forwards to "+describe(servers), func(ctx context.Context) error {
+	condition := "the load balancer forwards to " + describe(servers)
+	return cp.AwaitEvery(ctx, probeInterval, condition, func(ctx context.Context) error {
 		f := Probe(ctx, cp, servers)
 		for port, certificates := range f.Presented {
 			presented[port] = append(presented[port], certificates...)
@@ -154,7 +155,8 @@ func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t Target) 
 	line := cp.Report.Host(t.Name)
 	line.Update("waiting until it receives no connections")
 	last := time.Now()
-	err := cp.AwaitEvery(ctx, probeInterval, "the load balancer stops forwarding to "+t.Name, func(ctx context.Context) error {
+	condition := "the load balancer stops forwarding to " + t.Name
+	err := cp.AwaitEvery(ctx, probeInterval, condition, func(ctx context.Context) error {
 		if receives(ctx, cp, t) {
 			last = time.Now()
 		}

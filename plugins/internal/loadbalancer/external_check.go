@@ -3,9 +3,7 @@ package loadbalancer
 import (
 	"context"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -33,7 +31,8 @@ func (k external) CheckPorts(ctx context.Context, hosts []*machine.Machine, runn
 				trying.Go(func() { open[i] = opens(ctx, m.Conn, lb, port, running) })
 			}
 			trying.Wait()
-			closed := slices.DeleteFunc(slices.Clone(needed), func(port int) bool { return open[slices.Index(needed, port)] })
+			isOpen := func(port int) bool { return open[slices.Index(needed, port)] }
+			closed := slices.DeleteFunc(slices.Clone(needed), isOpen)
 			if len(closed) == 0 || len(closed) == len(needed) && !running {
 				return nil
 			}
@@ -44,7 +43,7 @@ func (k external) CheckPorts(ctx context.Context, hosts []*machine.Machine, runn
 
 // opens reports whether the load balancer accepts a connection from a host. If served is set, a controller has to respond, too.
 func opens(ctx context.Context, from machine.Conn, lb *config.LoadBalancer, port int, served bool) bool {
-	to := net.JoinHostPort(lb.Address, strconv.Itoa(port))
+	to := hostPort(lb.Address, port)
 	ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
 	defer cancel()
 	if served { // without health checks, the load balancer may try a controller that's down

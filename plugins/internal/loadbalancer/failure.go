@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 	"sync/atomic"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -51,7 +49,7 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 
 // serves reports whether another host can connect to the API through a host's HAProxy.
 func (lb *LoadBalancer) serves(ctx context.Context, h, from *HAProxyMachine) bool {
-	return machine.CompletesHandshake(ctx, from.Conn, net.JoinHostPort(h.Entry.Address(), strconv.Itoa(lb.Config.Ports.KubeAPI)))
+	return machine.CompletesHandshake(ctx, from.Conn, hostPort(h.Entry.Address(), lb.Config.Ports.KubeAPI))
 }
 
 // Returned returns the name of a failed host that serves clients again, or an empty string. If it was only frozen or disconnected, it can
@@ -68,7 +66,8 @@ func (lb *LoadBalancer) Returned(ctx context.Context) string {
 
 // failedHosts returns the hosts without which the run continues.
 func (lb *LoadBalancer) failedHosts() []*HAProxyMachine {
-	return slices.DeleteFunc(slices.Concat(lb.Hosts, lb.Unreachable), func(h *HAProxyMachine) bool { return !h.failed.Load() })
+	all := slices.Concat(lb.Hosts, lb.Unreachable)
+	return slices.DeleteFunc(all, func(h *HAProxyMachine) bool { return !h.failed.Load() })
 }
 
 // Working returns the hosts that haven't failed.

@@ -2,9 +2,7 @@ package loadbalancer
 
 import (
 	"context"
-	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -54,7 +52,8 @@ func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []hap
 			continue
 		}
 		// Firewalls may block the ports for other hosts, so connect from the controller itself if that's possible.
-		from := hosts[max(0, slices.IndexFunc(hosts, func(m *controlplane.Controller) bool { return m.Address == c.Address }))]
+		itself := slices.IndexFunc(hosts, func(m *controlplane.Controller) bool { return m.Address == c.Address })
+		from := hosts[max(0, itself)]
 		for _, port := range f.Ports {
 			tests = append(tests, test{from.Conn, c.Address.String(), port, func(certificate string) {
 				serving.Certificates[port] = certificate
@@ -63,7 +62,7 @@ func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []hap
 	}
 	var mu sync.Mutex
 	_ = host.Each(ctx, tests, probeParallel, func(ctx context.Context, t test) error {
-		certificate, err := machine.ServingCertificate(ctx, t.from, net.JoinHostPort(t.address, strconv.Itoa(t.port)))
+		certificate, err := machine.ServingCertificate(ctx, t.from, hostPort(t.address, t.port))
 		if err != nil {
 			return nil // the result shows what's missing
 		}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -91,7 +89,7 @@ func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *LoadBala
 	listens := true // something listens on every port of every load balancer host
 	var targets []string
 	for _, port := range lb.Config.Ports.List() {
-		targets = append(targets, net.JoinHostPort(lb.Config.Address, strconv.Itoa(port)))
+		targets = append(targets, hostPort(lb.Config.Address, port))
 		for _, h := range lb.Hosts {
 			if _, taken := h.Facts.ListeningTCP[port]; taken {
 				continue

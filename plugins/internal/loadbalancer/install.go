@@ -141,7 +141,9 @@ func AllowHAProxy(title string, lb *LoadBalancer) step.Step {
 		ID:    "allow-haproxy",
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
-			denied, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) { return len(lb.denied(ctx, h)) > 0, nil })
+			denied, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
+				return len(lb.denied(ctx, h)) > 0, nil
+			})
 			if err != nil || denied {
 				return "", err
 			}

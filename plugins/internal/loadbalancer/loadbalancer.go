@@ -6,8 +6,10 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net"
 	"net/netip"
 	"slices"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -120,6 +122,8 @@ func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFun
 	}
 	return unlessAbsent(err)
 }
+
+func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
 func unlessAbsent(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {

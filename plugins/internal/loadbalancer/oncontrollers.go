@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -35,7 +33,8 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 	}
 	isOneOf := func(m *controlplane.Controller) bool {
 		return slices.ContainsFunc(found, func(address netip.Addr) bool {
-			return config.SameAddress(m.Entry.Address(), address.String()) || m.Inspected && slices.Contains(m.Facts.Addresses, address)
+			return config.SameAddress(m.Entry.Address(), address.String()) ||
+				m.Inspected && slices.Contains(m.Facts.Addresses, address)
 		})
 	}
 	lost := slices.IndexFunc(cp.Unreachable, isOneOf)
@@ -49,7 +48,8 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 		cp.SetSeed(cp.Seed)
 	default:
 		// If no machine has the address, keepalived or kube-vip hasn't assigned it yet. A load balancer would have it.
-		lb.OnControllers = lost >= 0 || inNetwork(from, found[0]) && checkUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
+		lb.OnControllers = lost >= 0 ||
+			inNetwork(from, found[0]) && checkUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
 	}
 }
 
@@ -90,7 +90,7 @@ func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
 		Run: func(ctx context.Context) error {
 			cp.Report.Info(fmt.Sprintf("Waiting for the address %s. If keepalived or kube-vip isn't running on the controllers yet, start it.",
 				lb.Address))
-			return cp.Await(ctx, "a controller has the address "+lb.Address, func(ctx context.Context) error { return responds(ctx, cp) })
+			return awaitResponse(ctx, cp, "a controller")
 		},
 	}
 }
@@ -101,7 +101,7 @@ func responds(ctx context.Context, cp *controlplane.ControlPlane) error {
 	if len(cp.Holders(ctx)) == 0 {
 		return errors.New("none has it")
 	}
-	_, err := machine.ServingCertificate(ctx, cp.Seed.Conn, net.JoinHostPort(lb.Address, strconv.Itoa(lb.Ports.KubeAPI)))
+	_, err := machine.ServingCertificate(ctx, cp.Seed.Conn, hostPort(lb.Address, lb.Ports.KubeAPI))
 	return err
 }
 
@@ -111,10 +111,14 @@ const keepalivedService = "keepalived"
 const moveTimeout = 20 * time.Second
 
 func awaitMove(ctx context.Context, cp *controlplane.ControlPlane) error {
-	lb := cp.File.LoadBalancer
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
-	return cp.Await(ctx, "another controller has the address "+lb.Address, func(ctx context.Context) error { return responds(ctx, cp) })
+	return awaitResponse(ctx, cp, "another controller")
+}
+
+func awaitResponse(ctx context.Context, cp *controlplane.ControlPlane, holder string) error {
+	condition := holder + " has the address " + cp.File.LoadBalancer.Address
+	return cp.Await(ctx, condition, func(ctx context.Context) error { return responds(ctx, cp) })
 }
 
 // Drain stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
@@ -214,7 +218,8 @@ func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
 			for _, address := range found {
 				if err == nil && !isOwn(m, address) {
 					_, err = m.Conn.Output(ctx, shell.Format("ip -o addr show to %s"+
-						" | while read -r _ device _ address _; do ip addr del \"$address\" dev \"$device\"; done", address), nil)
+						" | while read -r _ device _ address _; do ip addr del \"$address\" dev \"$device\"; done",
+						address), nil)
 				}
 			}
 			return m.At(err)

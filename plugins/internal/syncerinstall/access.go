@@ -172,7 +172,8 @@ func authorize(before []byte, line string) []byte {
 // isKeyLine reports whether authorize wrote the line. The comment isn't enough, because a user's own key could have the same one.
 func isKeyLine(line []byte) bool {
 	text := string(bytes.TrimRight(line, "\r\n"))
-	return strings.HasPrefix(text, `restrict,command="`) && strings.Contains(text, helperPath) && strings.HasSuffix(text, " "+keyMarker)
+	return strings.HasPrefix(text, `restrict,command="`) && strings.Contains(text, helperPath) &&
+		strings.HasSuffix(text, " "+keyMarker)
 }
 
 // lines describes what has to change on the load balancer before the key can run the helper.

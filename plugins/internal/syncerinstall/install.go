@@ -162,7 +162,8 @@ func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 		c.lines = append(c.lines, c.access[h].lines(h.Conn.Name(), c.key.PublicKey())...)
 	}
 	if s.lb.Config.Syncer.ImageArchive != "" {
-		if c.hosts, err = withoutImage(ctx, s.lb.Settings, machine.Working(s.hosts), s.archive.file.SHA256); err != nil {
+		c.hosts, err = withoutImage(ctx, s.lb.Settings, machine.Working(s.hosts), s.archive.file.SHA256)
+		if err != nil {
 			return nil, err
 		}
 		for _, m := range c.hosts {

@@ -18,9 +18,9 @@ const dialTimeout = time.Second
 // maxFailures is how many requests in a row can fail before the syncer switches to another API server.
 const maxFailures = 2
 
-// apiServers connects all API requests directly to an API server. The address of kubernetes.default goes through the load
-// balancer, which may be what the syncer has to repair, so it's only the last resort. TLS verifies that the server really is an
-// API server.
+// apiServers connects all API requests directly to an API server. The address of kubernetes.default goes through the
+// load balancer, which may be what the syncer has to repair, so it's only the last resort. TLS verifies that the server
+// really is an API server.
 type apiServers struct {
 	port   int
 	dial   func(ctx context.Context, network, address string) (net.Conn, error)
@@ -83,8 +83,8 @@ func (a *apiServers) targets() []string {
 	return targets
 }
 
-// DialContext ignores the given address and connects to the first API server that it can reach. If none is known, it waits for
-// the first address.
+// DialContext ignores the given address and connects to the first API server that it can reach. If none is known, it
+// waits for the first address.
 func (a *apiServers) DialContext(ctx context.Context, network, _ string) (net.Conn, error) {
 	select {
 	case <-a.some:
@@ -106,8 +106,8 @@ func (a *apiServers) DialContext(ctx context.Context, network, _ string) (net.Co
 	return nil, fmt.Errorf("connecting to an API server: %w", errors.Join(errs...))
 }
 
-// prefer moves an API server that was reached to the front, so that the unreachable ones before it don't slow down every
-// connection.
+// prefer moves an API server that was reached to the front, so that the unreachable ones before it don't slow down
+// every connection.
 func (a *apiServers) prefer(target string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,8 +156,8 @@ func (a *apiServers) record(failed bool) {
 	}
 }
 
-// rotate moves the first API server to the end and closes all connections. An API server that hangs or has lost etcd still
-// accepts connections.
+// rotate moves the first API server to the end and closes all connections. An API server that hangs or has lost etcd
+// still accepts connections.
 func (a *apiServers) rotate() {
 	a.mu.Lock()
 	a.failed = 0

@@ -12,8 +12,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// The clocks of two replicas can differ or jump. A Lease stays valid for as long as the other replica sees that it's renewed,
-// measured by its own clock. The times in the Lease don't matter.
+// The clocks of two replicas can differ or jump. A Lease stays valid for as long as the other replica sees that it's
+// renewed, measured by its own clock. The times in the Lease don't matter.
 func TestLeaderElectionWithWrongClock(t *testing.T) {
 	for name, off := range map[string]time.Duration{"late": -time.Hour, "early": time.Hour} {
 		t.Run(name, func(t *testing.T) {

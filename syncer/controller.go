@@ -20,13 +20,13 @@ const (
 	AddressAnnotation = "kubectl-ha.io/address"
 )
 
-// Controller describes a k0s controller, based on its EtcdMember. Other objects aren't used, because workers can write Nodes, and
-// with some versions of k0s also ControlNodes.
+// Controller describes a k0s controller, based on its EtcdMember. Other objects aren't used, because workers can write
+// Nodes, and with some versions of k0s also ControlNodes.
 type Controller struct {
 	Name    string
 	Address netip.Addr
-	// Leaving controllers keep their server line in HAProxy but receive no traffic. They're marked for removal, deleted, or
-	// leaving etcd.
+	// Leaving controllers keep their server line in HAProxy but receive no traffic. They're marked for removal,
+	// deleted, or leaving etcd.
 	Leaving bool
 	// Upgrading controllers are also Leaving, until k0s runs again.
 	Upgrading bool
@@ -67,9 +67,9 @@ func readEtcdMember(object any) (Controller, error) {
 	return c, nil
 }
 
-// desired returns the controllers that should be in HAProxy, including those that don't have an address yet. It ignores their
-// health, which HAProxy checks itself. If two have the same address, such as a former member and the new one on the same host, it
-// returns the one that isn't leaving, because HAProxy can't distinguish them.
+// desired returns the controllers that should be in HAProxy, including those that don't have an address yet. It ignores
+// their health, which HAProxy checks itself. If two have the same address, such as a former member and the new one on
+// the same host, it returns the one that isn't leaving, because HAProxy can't distinguish them.
 func desired(members []Controller) []Controller {
 	slices.SortFunc(members, func(a, b Controller) int { return strings.Compare(a.Name, b.Name) })
 	var kept []Controller

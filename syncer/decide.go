@@ -32,8 +32,8 @@ type decision struct {
 //	unknown      present      any          absent
 //	no address   -            -            it waits
 //
-// The API server's readiness only matters when a controller is added. After that, HAProxy's own health checks decide whether it
-// receives traffic.
+// The API server's readiness only matters when a controller is added. After that, HAProxy's own health checks decide
+// whether it receives traffic.
 func decide(controllers []Controller, report *wire.Report, ready func(netip.Addr) bool) decision {
 	d := decision{vanished: slices.DeleteFunc(serving(report), func(address netip.Addr) bool {
 		return hasController(controllers, address)
@@ -72,8 +72,9 @@ func candidates(controllers []Controller, report *wire.Report) []netip.Addr {
 	return addresses
 }
 
-// allowed splits new addresses into those that the helper accepts and those that it doesn't. It accepts addresses in its policy's
-// networks, and those that HAProxy already has. A single other address would make it refuse the whole request.
+// allowed splits new addresses into those that the helper accepts and those that it doesn't. It accepts addresses in
+// its policy's networks, and those that HAProxy already has. A single other address would make it refuse the whole
+// request.
 func allowed(addresses []netip.Addr, report *wire.Report) (in, out []netip.Addr) {
 	for _, address := range addresses {
 		_, present := findServer(report, address)
@@ -86,7 +87,8 @@ func allowed(addresses []netip.Addr, report *wire.Report) (in, out []netip.Addr)
 	return in, out
 }
 
-// findServer says whether HAProxy has a server with this address, in its file or its process, and whether that server is active.
+// findServer says whether HAProxy has a server with this address, in its file or its process, and whether that server
+// is active.
 func findServer(report *wire.Report, address netip.Addr) (active, present bool) {
 	for _, slot := range report.Slots {
 		if slot.Address == address {
@@ -129,22 +131,24 @@ func hasController(controllers []Controller, address netip.Addr) bool {
 	return slices.ContainsFunc(controllers, func(c Controller) bool { return c.Address == address })
 }
 
-// checkRemovals returns an error if a decision could take down the API because the list of controllers is wrong. That's the case
-// if no server would be left, or if it removes more than a percentage of the healthy servers. One server can always be removed if
-// another one stays. Servers that vanished recently count too, in case objects are deleted one after another. While an EtcdMember
-// has no address, a server without an EtcdMember may be that controller, so it stays.
+// checkRemovals returns an error if a decision could take down the API because the list of controllers is wrong. That's
+// the case if no server would be left, or if it removes more than a percentage of the healthy servers. One server can
+// always be removed if another one stays. Servers that vanished recently count too, in case objects are deleted one
+// after another. While an EtcdMember has no address, a server without an EtcdMember may be that controller, so it
+// stays.
 func checkRemovals(controllers []Controller, d decision, report *wire.Report, recent []netip.Addr) error {
 	if len(controllers) == 0 {
-		return &RefusedError{"the API returned no controllers, so HAProxy wasn't changed: check 'kubectl get etcdmembers'"}
+		return &RefusedError{"the API returned no controllers, so HAProxy wasn't changed: " +
+			"check 'kubectl get etcdmembers'"}
 	}
 	if !slices.ContainsFunc(d.servers, func(s wire.BackendServer) bool { return s.Active }) {
-		return &RefusedError{"no controller would receive traffic, so HAProxy wasn't changed: start a controller, or remove its " +
-			"annotation kubectl-ha.io/drain"}
+		return &RefusedError{"no controller would receive traffic, so HAProxy wasn't changed: start a controller, " +
+			"or remove its annotation kubectl-ha.io/drain"}
 	}
 	i := slices.IndexFunc(d.waiting, func(c Controller) bool { return !c.Address.IsValid() })
 	if i >= 0 && len(d.vanished) > 0 {
-		return &RefusedError{fmt.Sprintf("can't remove %s, because it may be %s, whose EtcdMember has no address: %s", list(d.vanished),
-			d.waiting[i].Name, addAddress)}
+		return &RefusedError{fmt.Sprintf("can't remove %s, because it may be %s, whose EtcdMember has no address: %s",
+			list(d.vanished), d.waiting[i].Name, addAddress)}
 	}
 	up := serving(report)
 	removed := slices.DeleteFunc(slices.Clone(up), func(address netip.Addr) bool {
@@ -152,15 +156,17 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 		return slices.ContainsFunc(d.servers, keeps)
 	})
 	if limit := wire.Removable(report.MaxRemovalPercent, len(up)); len(removed) > limit {
-		return &RefusedError{fmt.Sprintf("can't remove %s at once, because the limit is %d of %d healthy servers: remove them one by "+
-			"one, or raise spec.syncer.maxRemovalPercent and run kubectl ha-init", list(removed), limit, len(up))}
+		return &RefusedError{fmt.Sprintf("can't remove %s at once, because the limit is %d of %d healthy servers: "+
+			"remove them one by one, or raise spec.syncer.maxRemovalPercent and run kubectl ha-init",
+			list(removed), limit, len(up))}
 	}
 	// Servers that are still in HAProxy are already in d.vanished.
 	recent = slices.DeleteFunc(recent, func(address netip.Addr) bool { return slices.Contains(d.vanished, address) })
 	limit := wire.Removable(report.MaxRemovalPercent, len(up)+len(recent))
 	if len(d.vanished) > 0 && len(d.vanished)+len(recent) > limit {
-		return &RefusedError{fmt.Sprintf("can't remove %s so soon after %s: their EtcdMembers disappeared within %s, and the limit is "+
-			"%d: wait if that's intended, or check 'kubectl get etcdmembers'", list(d.vanished), list(recent), removalWindow, limit)}
+		return &RefusedError{fmt.Sprintf("can't remove %s so soon after %s: their EtcdMembers disappeared within %s, "+
+			"and the limit is %d: wait if that's intended, or check 'kubectl get etcdmembers'",
+			list(d.vanished), list(recent), removalWindow, limit)}
 	}
 	return nil
 }

@@ -29,8 +29,8 @@ func members(numbers ...int) []Controller {
 	return controllers
 }
 
-// haproxyWith returns a report of servers in the states up, down, drain or maint. The file matches the process. The policy allows all
-// addresses.
+// haproxyWith returns a report of servers in the states up, down, drain or maint. The file matches the process. The
+// policy allows all addresses.
 func haproxyWith(states map[int]string) *wire.Report {
 	report := &wire.Report{
 		Managed: true, Running: true, Process: &wire.Process{PID: 1, Version: "2.6.12"},

@@ -80,7 +80,9 @@ func (g *directClient) get(ctx context.Context, address netip.Addr, path string)
 }
 
 // checkAll checks several API servers at the same time, and returns the result for each.
-func checkAll(ctx context.Context, check func(context.Context, netip.Addr) error, addresses []netip.Addr) map[netip.Addr]error {
+func checkAll(
+	ctx context.Context, check func(context.Context, netip.Addr) error, addresses []netip.Addr,
+) map[netip.Addr]error {
 	answers := make(map[netip.Addr]error, len(addresses))
 	var mu sync.Mutex
 	var running sync.WaitGroup
@@ -100,11 +102,12 @@ func checkAll(ctx context.Context, check func(context.Context, netip.Addr) error
 var errOutside = errors.New("isn't allowed by this load balancer's policy: add the host, or its network in " +
 	"spec.syncer.networks, to the cluster file and run kubectl ha-init")
 
-// addAddress is what to do if an EtcdMember has no address. k0s writes it when it starts, but doesn't try again if that fails.
+// addAddress is what to do if an EtcdMember has no address. k0s writes it when it starts, but doesn't try again if that
+// fails.
 const addAddress = "restart k0s on that controller, or set the EtcdMember's annotation " + AddressAnnotation
 
-// waitingError says why controllers don't receive traffic yet. The text is part of the status, so it must stay the same for as
-// long as the reason does.
+// waitingError says why controllers don't receive traffic yet. The text is part of the status, so it must stay the same
+// for as long as the reason does.
 func waitingError(waiting []Controller, answers map[netip.Addr]error) error {
 	var reasons []error
 	for _, c := range waiting {

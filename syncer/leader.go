@@ -34,9 +34,9 @@ func newLeadership(
 	}
 }
 
-// run calls lead whenever this replica is the leader, until ctx ends. It then waits for lead to return and releases the Lease, so
-// that the next replica can take over immediately. If the Lease couldn't be renewed, two replicas can be active for a moment. The
-// lock on each HAProxy host then keeps their changes apart.
+// run calls lead whenever this replica is the leader, until ctx ends. It then waits for lead to return and releases the
+// Lease, so that the next replica can take over immediately. If the Lease couldn't be renewed, two replicas can be
+// active for a moment. The lock on each HAProxy host then keeps their changes apart.
 func (l *leadership) run(ctx context.Context, lead func(context.Context)) error {
 	for ctx.Err() == nil {
 		if err := l.once(ctx, lead); err != nil {
@@ -47,8 +47,8 @@ func (l *leadership) run(ctx context.Context, lead func(context.Context)) error 
 }
 
 func (l *leadership) once(ctx context.Context, lead func(context.Context)) error {
-	// The elector releases the Lease as soon as its context ends, without waiting for lead to return. So that context must only
-	// end after that.
+	// The elector releases the Lease as soon as its context ends, without waiting for lead to return. So that context
+	// must only end after that.
 	electing, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
 	ended := make(chan struct{})

@@ -81,8 +81,8 @@ func TestAlertsAndDashboardUseExistingMetrics(t *testing.T) {
 	}
 }
 
-// TestAlertTestsUseExistingSeries checks that the syncer has the series in manifests/testdata/alerts.yaml. It ignores the pod's
-// name, which Prometheus adds, and the load balancer's address.
+// TestAlertTestsUseExistingSeries checks that the syncer has the series in manifests/testdata/alerts.yaml. It ignores
+// the pod's name, which Prometheus adds, and the load balancer's address.
 func TestAlertTestsUseExistingSeries(t *testing.T) {
 	text, err := os.ReadFile("../manifests/testdata/alerts.yaml")
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// operation watches the Lease that a kubectl command holds while it changes the control plane. Meanwhile, the syncer doesn't
-// change HAProxy.
+// operation watches the Lease that a kubectl command holds while it changes the control plane. Meanwhile, the syncer
+// doesn't change HAProxy.
 type operation struct {
 	now     func() time.Time
 	changed func()
@@ -25,8 +25,8 @@ type operation struct {
 	mu     sync.Mutex
 	synced bool
 	holder string
-	// renewal is the Lease's latest renewal time. seen is when we noticed it according to our own clock, because the clocks may
-	// differ.
+	// renewal is the Lease's latest renewal time. seen is when we noticed it according to our own clock, because the
+	// clocks may differ.
 	renewal metav1.MicroTime
 	seen    time.Time
 }

@@ -35,8 +35,8 @@ for (const width of [360, 1280]) {
 }
 </script>`
 
-// TestPageInABrowser opens the page in headless Chromium. It must fit on a phone and a desktop and use its styles. It must not
-// interpret messages as HTML or load anything from other servers.
+// TestPageInABrowser opens the page in headless Chromium. It must fit on a phone and a desktop and use its styles. It
+// must not interpret messages as HTML or load anything from other servers.
 func TestPageInABrowser(t *testing.T) {
 	var mu sync.Mutex
 	var requested []string

@@ -28,8 +28,8 @@ var guideControllers = []Controller{
 	{Name: "cp4", Address: netip.MustParseAddr("10.10.3.2")},
 }
 
-// guideReport returns an HAProxy's report. One controller is up in both backends, another only in one, and a third is leaving.
-// One server belongs to no controller.
+// guideReport returns an HAProxy's report. One controller is up in both backends, another only in one, and a third is
+// leaving. One server belongs to no controller.
 func guideReport() *wire.Report {
 	server := func(backend, slot, address, admin, check string, up bool, sessions int) wire.ServerState {
 		status := map[string]string{"ready": "DOWN", "drain": "DRAIN", "maint": "MAINT"}[admin]

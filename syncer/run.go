@@ -1,5 +1,5 @@
-// Package syncer keeps the HAProxy of one or more load balancers in line with the control plane. It watches the API's objects,
-// decides which servers each HAProxy should have, and sends them to the helper on its host.
+// Package syncer keeps the HAProxy of one or more load balancers in line with the control plane. It watches the API's
+// objects, decides which servers each HAProxy should have, and sends them to the helper on its host.
 package syncer
 
 import (
@@ -196,8 +196,8 @@ func addressesOf(controllers []Controller) []netip.Addr {
 // bootstrapInterval is the time between two attempts to get API server addresses from HAProxy.
 const bootstrapInterval = 5 * time.Second
 
-// bootstrap gets API server addresses from the load balancers until the API responds. These are the servers in HAProxy's
-// configuration, even if HAProxy no longer works.
+// bootstrap gets API server addresses from the load balancers until the API responds. These are the servers in
+// HAProxy's configuration, even if HAProxy no longer works.
 func bootstrap(ctx context.Context, o Options, open opener, servers *apiServers, known func() bool) {
 	for !known() {
 		var queries sync.WaitGroup
@@ -205,7 +205,8 @@ func bootstrap(ctx context.Context, o Options, open opener, servers *apiServers,
 			queries.Go(func() {
 				addresses, err := serversOf(ctx, open, lb)
 				if err != nil {
-					o.Log.Info("can't get API server addresses from a load balancer", "loadBalancer", lb.Address, "err", err)
+					o.Log.Info("can't get API server addresses from a load balancer",
+						"loadBalancer", lb.Address, "err", err)
 				}
 				servers.add(addresses...)
 			})

@@ -129,8 +129,8 @@ func get(url string) (int, string) {
 
 func TestSyncerFollowsEtcdMembers(t *testing.T) {
 	a := newAPI(memberObject("cp1", "10.0.0.1", nil), memberObject("cp2", "10.0.0.2", nil))
-	// A worker has registered a Node with a controller's name, another controller's address, and the drain annotation. The syncer
-	// must ignore it.
+	// A worker has registered a Node with a controller's name, another controller's address, and the drain annotation.
+	// The syncer must ignore it.
 	impostor := &corev1.Node{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: "cp1", Labels: map[string]string{kube.ControlPlaneLabel: kube.ControlPlaneRole}, Annotations: map[string]string{DrainAnnotation: "true"},
@@ -184,8 +184,8 @@ func TestSyncerFollowsEtcdMembers(t *testing.T) {
 	if _, err := a.members().Create(t.Context(), memberObject("cp3", "10.0.0.3", nil), metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
 	}
-	// A sync may have removed its server line before the EtcdMember existed. The controller then waits until its API server is
-	// ready, which never happens in this test.
+	// A sync may have removed its server line before the EtcdMember existed. The controller then waits until its API
+	// server is ready, which never happens in this test.
 	await(t, "the metrics include the new controller", func() error {
 		if _, body := get(url + "/metrics"); !strings.Contains(body, `ha_syncer_controllers{state="serving"} 2`) {
 			return errors.New("they don't")

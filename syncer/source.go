@@ -18,7 +18,8 @@ import (
 // missingKindDelay is how long to wait before checking again for a resource type that the API doesn't have.
 const missingKindDelay = 30 * time.Second
 
-// source provides the controllers, based on the API's EtcdMembers. If the API is unavailable, it returns the last known ones.
+// source provides the controllers, based on the API's EtcdMembers. If the API is unavailable, it returns the last known
+// ones.
 type source struct {
 	store *store
 	feed  *cache.Reflector
@@ -38,8 +39,8 @@ func (s *source) controllers() (controllers []Controller, known bool) {
 	return desired(members), known
 }
 
-// fresh changes the reflector's request for a list from the API server's cache into one for the current list. An outdated cache
-// could miss controllers that HAProxy already has.
+// fresh changes the reflector's request for a list from the API server's cache into one for the current list. An
+// outdated cache could miss controllers that HAProxy already has.
 func fresh(resourceVersion string) string {
 	if resourceVersion == "0" {
 		return ""

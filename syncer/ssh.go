@@ -58,7 +58,8 @@ func (a *sshAccess) connect(ctx context.Context, lb LoadBalancer) (*ssh.Client, 
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	config := &ssh.ClientConfig{
 		User: lb.User, Auth: []ssh.AuthMethod{ssh.PublicKeys(signer)},
-		HostKeyCallback: explainHostKey(check), HostKeyAlgorithms: hostKeyAlgorithms(check, lb.Address, conn.RemoteAddr()),
+		HostKeyCallback:   explainHostKey(check),
+		HostKeyAlgorithms: hostKeyAlgorithms(check, lb.Address, conn.RemoteAddr()),
 	}
 	connection, channels, requests, err := ssh.NewClientConn(conn, lb.Address, config)
 	if !stop() && err != nil {
@@ -81,15 +82,16 @@ func explainHostKey(check ssh.HostKeyCallback) ssh.HostKeyCallback {
 		}
 		got := key.Type() + " " + ssh.FingerprintSHA256(key)
 		if len(mismatch.Want) == 0 {
-			return fmt.Errorf("the host key of %s is unknown (%s): run kubectl ha-init to update the syncer's known_hosts", host, got)
+			return fmt.Errorf("the host key of %s is unknown (%s): run kubectl ha-init to update the syncer's "+
+				"known_hosts", host, got)
 		}
-		return fmt.Errorf("the host key of %s has changed to %s, so someone may be intercepting the connection: if you reinstalled "+
-			"the host, run kubectl ha-init to update the syncer's known_hosts", host, got)
+		return fmt.Errorf("the host key of %s has changed to %s, so someone may be intercepting the connection: "+
+			"if you reinstalled the host, run kubectl ha-init to update the syncer's known_hosts", host, got)
 	}
 }
 
-// hostKeyAlgorithms returns the types of the host's known keys. Otherwise, the host could present a key of another type, which
-// would look like a changed key.
+// hostKeyAlgorithms returns the types of the host's known keys. Otherwise, the host could present a key of another
+// type, which would look like a changed key.
 func hostKeyAlgorithms(check ssh.HostKeyCallback, address string, remote net.Addr) []string {
 	var mismatch *knownhosts.KeyError
 	if err := check(address, remote, noKey{}); !errors.As(err, &mismatch) {

@@ -82,7 +82,8 @@ type reporter struct {
 
 func newReporter(configMaps corev1client.ConfigMapInterface, events record.EventRecorder, o Options) *reporter {
 	return &reporter{
-		balancers: o.LoadBalancers, configMaps: configMaps, events: events, namespace: o.Namespace, log: o.Log, now: time.Now,
+		balancers: o.LoadBalancers, configMaps: configMaps, events: events, namespace: o.Namespace, log: o.Log,
+		now:       time.Now,
 		published: map[string]Status{}, unwritten: map[string]bool{},
 	}
 }
@@ -187,8 +188,8 @@ func stateIn(s Status, c Controller) string {
 	return ""
 }
 
-// nodeReference returns the same reference to the Node as the kubelet, so that kubectl describe finds the Events. A controller
-// without a kubelet has no Node, but kubectl get events still lists its Events.
+// nodeReference returns the same reference to the Node as the kubelet, so that kubectl describe finds the Events. A
+// controller without a kubelet has no Node, but kubectl get events still lists its Events.
 func nodeReference(c Controller) *corev1.ObjectReference {
 	return &corev1.ObjectReference{Kind: "Node", APIVersion: "v1", Name: c.Name, UID: types.UID(c.Name)}
 }

@@ -65,7 +65,8 @@ func (s *store) Replace(objects []any, _ string) error {
 // Resync does nothing.
 func (s *store) Resync() error { return nil }
 
-// change makes a change. If the controllers differ afterwards, or the list is complete for the first time, it calls changed.
+// change makes a change. If the controllers differ afterwards, or the list is complete for the first time, it calls
+// changed.
 func (s *store) change(change func(map[string]Controller)) {
 	s.mu.Lock()
 	before, was := maps.Clone(s.members), s.synced

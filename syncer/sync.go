@@ -37,8 +37,8 @@ type outcome struct {
 	err    error
 	// report is the state of HAProxy at the end, or nil if it's unknown.
 	report *wire.Report
-	// waiting are controllers that don't receive traffic yet, and waitReason says why. mayRecover says that at least one of them
-	// may become ready by itself.
+	// waiting are controllers that don't receive traffic yet, and waitReason says why. mayRecover says that at least
+	// one of them may become ready by itself.
 	waiting    []Controller
 	waitReason error
 	mayRecover bool
@@ -94,8 +94,8 @@ func (b *balancer) record(vanished []netip.Addr, now time.Time) {
 	}
 }
 
-// loop keeps the load balancers up to date. They share a queue, and there's a worker for each one, so that an unreachable load
-// balancer doesn't delay the others.
+// loop keeps the load balancers up to date. They share a queue, and there's a worker for each one, so that an
+// unreachable load balancer doesn't delay the others.
 type loop struct {
 	options     Options
 	balancers   map[string]*balancer
@@ -184,7 +184,8 @@ func (l *loop) next(ctx context.Context) bool {
 
 // reschedule schedules the next sync of a load balancer.
 func (l *loop) reschedule(key string, o outcome) {
-	// A refused change may be safe a moment later. For example, HAProxy reports all servers as up just after it has started.
+	// A refused change may be safe a moment later. For example, HAProxy reports all servers as up just after it has
+	// started.
 	if o.result == failed || o.result == unchecked || o.result == refused {
 		l.queue.AddRateLimited(key)
 		return

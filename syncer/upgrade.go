@@ -21,11 +21,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// upgradeTimeout is how long an upgrade can drain a controller. Downloading k0s and restarting take a minute or two. If an upgrade gets
-// stuck, the controller receives traffic again once its API server is ready.
+// upgradeTimeout is how long an upgrade can drain a controller. Downloading k0s and restarting take a minute or two. If
+// an upgrade gets stuck, the controller receives traffic again once its API server is ready.
 const upgradeTimeout = 5 * time.Minute
 
-// upgrades watches the ControlNodes. On them, k0s's autopilot announces which controller it upgrades next, before it stops k0s there.
+// upgrades watches the ControlNodes. On them, k0s's autopilot announces which controller it upgrades next, before it
+// stops k0s there.
 type upgrades struct {
 	now     func() time.Time
 	changed func()
@@ -39,7 +40,9 @@ func newUpgrades(changed func()) *upgrades {
 }
 
 // run watches the ControlNodes until ctx ends.
-func (u *upgrades) run(ctx context.Context, objects dynamic.Interface, serverVersion func(context.Context) (string, error)) {
+func (u *upgrades) run(
+	ctx context.Context, objects dynamic.Interface, serverVersion func(context.Context) (string, error),
+) {
 	lister := controlNodeLister(objects, serverVersion)
 	newReflector("ControlNode", lister, &unstructured.Unstructured{}, u).RunWithContext(ctx)
 }
@@ -126,13 +129,15 @@ func (u *upgrades) change(change func(map[string]time.Time)) {
 	}
 }
 
-// trustedSince is the first Kubernetes version with which only controllers can write ControlNodes. Before k0s v1.35.1, every kubelet
-// could.
+// trustedSince is the first Kubernetes version with which only controllers can write ControlNodes. Before k0s v1.35.1,
+// every kubelet could.
 const trustedSince = "1.35.1"
 
-// controlNodeLister lists and watches ControlNodes. If the cluster doesn't have this resource, or if workers can write it, the list is
-// empty.
-func controlNodeLister(objects dynamic.Interface, serverVersion func(context.Context) (string, error)) cache.ListerWatcher {
+// controlNodeLister lists and watches ControlNodes. If the cluster doesn't have this resource, or if workers can write
+// it, the list is empty.
+func controlNodeLister(
+	objects dynamic.Interface, serverVersion func(context.Context) (string, error),
+) cache.ListerWatcher {
 	client := objects.Resource(kube.ControlNodesResource())
 	trusted := false
 	return cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{

@@ -1,5 +1,5 @@
-// Package keepalived generates the configuration with which keepalived assigns a virtual address to one of several load balancers. The
-// configuration is in a file of its own, so the user's instances stay as they are.
+// Package keepalived generates the configuration with which keepalived assigns a virtual address to one of several load
+// balancers. The configuration is in a file of its own, so the user's instances stay as they are.
 package keepalived
 
 import (
@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// IncludedPath is the file with the instance for the virtual address. keepalived's own configuration file includes it.
+	// IncludedPath is the file with the instance for the virtual address. keepalived's own configuration file includes
+	// it.
 	IncludedPath = "/etc/kubectl-ha/keepalived.conf"
-	// StatePath is a file that contains 0 while HAProxy is running, and 1 otherwise. keepalived reacts immediately if it changes.
+	// StatePath is a file that contains 0 while HAProxy is running, and 1 otherwise. keepalived reacts immediately if
+	// it changes.
 	StatePath = "/run/kubectl-ha-haproxy"
 )
 
@@ -45,15 +47,16 @@ type Instance struct {
 	Priority  int          // the highest one becomes the first holder
 }
 
-// The instances have the priorities 250, 240, … in the order of the hosts. High priorities shorten the time until another host takes
-// over. Different ones make sure that only one does.
+// The instances have the priorities 250, 240, … in the order of the hosts. High priorities shorten the time until
+// another host takes over. Different ones make sure that only one does.
 const (
 	firstPriority = 250
 	priorityStep  = 10
 	maxHosts      = 10
 )
 
-// Plan returns the instance of each host, in the same order. The virtual address must be in a network that all hosts have in common.
+// Plan returns the instance of each host, in the same order. The virtual address must be in a network that all hosts
+// have in common.
 func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 	if len(hosts) > maxHosts {
 		return nil, fmt.Errorf("a virtual address supports up to %d load balancers", maxHosts)
@@ -82,8 +85,8 @@ func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 		instances = append(instances, instance)
 	}
 	if len(outside) > 0 {
-		return nil, fmt.Errorf("the virtual address %s isn't in a network of %s: choose an address in a network that all load balancers "+
-			"have in common", address, strings.Join(outside, ", "))
+		return nil, fmt.Errorf("the virtual address %s isn't in a network of %s: choose an address in a network that "+
+			"all load balancers have in common", address, strings.Join(outside, ", "))
 	}
 	for i := range instances {
 		for j, other := range instances {
@@ -134,12 +137,13 @@ var configTemplate string
 // Config returns the content of the file at IncludedPath.
 func (i Instance) Config() []byte { return i.config(true) }
 
-// TestConfig returns the same without the virtual address. Then the active host only has the address in Loopback, which shows whether
-// VRRP works without affecting the network.
+// TestConfig returns the same without the virtual address. Then the active host only has the address in Loopback, which
+// shows whether VRRP works without affecting the network.
 func (i Instance) TestConfig() []byte { return i.config(false) }
 
-// Loopback returns a loopback address that only the active host has. It's in the advertisements instead of the virtual address, because
-// keepalived ignores those with other addresses than its own. So the hosts can change the virtual address one after another.
+// Loopback returns a loopback address that only the active host has. It's in the advertisements instead of the virtual
+// address, because keepalived ignores those with other addresses than its own. So the hosts can change the virtual
+// address one after another.
 func (i Instance) Loopback() netip.Addr {
 	if i.Address.Addr().Is6() {
 		return netip.MustParseAddr("100::112") // from the discard prefix (RFC 6666)

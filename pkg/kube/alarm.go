@@ -10,8 +10,9 @@ import (
 // ErrAlarm means that the API can't write because of an etcd alarm.
 var ErrAlarm = errors.New("etcd accepts no writes because of an alarm: run `kubectl etcd-members alarms`")
 
-// markAlarm adds ErrAlarm to an API error that's caused by an etcd alarm. An alarm about any member blocks writes to the whole
-// cluster. NOSPACE blocks adding and changing keys, and CORRUPT blocks everything (etcd v3.6.14, server/etcdserver/apply).
+// markAlarm adds ErrAlarm to an API error that's caused by an etcd alarm. An alarm about any member blocks writes to
+// the whole cluster. NOSPACE blocks adding and changing keys, and CORRUPT blocks everything (etcd v3.6.14,
+// server/etcdserver/apply).
 func markAlarm(err error) error {
 	refusals := []string{"etcdserver: mvcc: database space exceeded", "etcdserver: corrupt cluster"}
 	mentions := func(text string) bool { return strings.Contains(err.Error(), text) }

@@ -33,7 +33,9 @@ func (c *Cluster) Apply(ctx context.Context, objects ...*unstructured.Unstructur
 }
 
 // Stale returns the objects that Apply would create or change.
-func (c *Cluster) Stale(ctx context.Context, objects ...*unstructured.Unstructured) ([]*unstructured.Unstructured, error) {
+func (c *Cluster) Stale(
+	ctx context.Context, objects ...*unstructured.Unstructured,
+) ([]*unstructured.Unstructured, error) {
 	var stale []*unstructured.Unstructured
 	for _, object := range objects {
 		changes, err := c.changes(ctx, object)
@@ -68,7 +70,9 @@ func (c *Cluster) changes(ctx context.Context, object *unstructured.Unstructured
 	return !equality.Semantic.DeepEqual(before.Object, after.Object), nil
 }
 
-func (c *Cluster) apply(ctx context.Context, object *unstructured.Unstructured, options metav1.ApplyOptions) (*unstructured.Unstructured, error) {
+func (c *Cluster) apply(
+	ctx context.Context, object *unstructured.Unstructured, options metav1.ApplyOptions,
+) (*unstructured.Unstructured, error) {
 	options.FieldManager, options.Force = fieldManager, true
 	client := c.Dynamic.Resource(resourceOf(object)).Namespace(object.GetNamespace())
 	return client.Apply(ctx, object.GetName(), object, options)
@@ -85,7 +89,8 @@ func nameOf(object *unstructured.Unstructured) string {
 	return object.GetKind() + " " + strings.TrimPrefix(object.GetNamespace()+"/"+object.GetName(), "/")
 }
 
-// ServesPolicies reports whether the API has this resource for admission policies. Kubernetes has mutatingadmissionpolicies since 1.36.
+// ServesPolicies reports whether the API has this resource for admission policies. Kubernetes has
+// mutatingadmissionpolicies since 1.36.
 func (c *Cluster) ServesPolicies(resource string) (bool, error) {
 	list, err := c.Client.Discovery().ServerResourcesForGroupVersion(admissionv1.SchemeGroupVersion.String())
 	if apierrors.IsNotFound(err) {
@@ -109,8 +114,8 @@ func (c *Cluster) SecretData(ctx context.Context, namespace, name string) (map[s
 	return secret.Data, nil
 }
 
-// RolledOut returns nil if all pods of a Deployment are up to date and available. Otherwise, the error lists the pods that aren't
-// ready, with their nodes and the reasons.
+// RolledOut returns nil if all pods of a Deployment are up to date and available. Otherwise, the error lists the pods
+// that aren't ready, with their nodes and the reasons.
 func (c *Cluster) RolledOut(ctx context.Context, namespace, name string) error {
 	d, err := c.Client.AppsV1().Deployments(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {

@@ -52,9 +52,9 @@ func (c *Cluster) CheckUpgrade(ctx context.Context) error {
 	return upgrade
 }
 
-// planEnded reports whether a Plan in this state is finished (k0s v1.36.3, pkg/autopilot/controller/plans/core). It isn't in the
-// states "" (new), SchedulableWait (upgrading hosts) and Schedulable (selecting the next host). A state that we don't know counts
-// as in progress.
+// planEnded reports whether a Plan in this state is finished (k0s v1.36.3, pkg/autopilot/controller/plans/core). It
+// isn't in the states "" (new), SchedulableWait (upgrading hosts) and Schedulable (selecting the next host). A state
+// that we don't know counts as in progress.
 func planEnded(state string) bool {
 	switch state {
 	case "Completed", "Warning", "IncompleteTargets", "Restricted", "ApplyFailed":

@@ -34,8 +34,8 @@ type Cluster struct {
 	config *rest.Config // nil in tests
 }
 
-// Connect creates a client from a kubeconfig of a host. It only uses its server, CA, client certificate and key. If dial
-// is nil, it connects from this machine. It doesn't send anything yet.
+// Connect creates a client from a kubeconfig of a host. It only uses its server, CA, client certificate and key. If
+// dial is nil, it connects from this machine. It doesn't send anything yet.
 func Connect(kubeconfig []byte, dial DialFunc) (*Cluster, error) {
 	a, err := parseAccess(kubeconfig)
 	if err != nil {
@@ -74,22 +74,25 @@ func ConnectTo(config *rest.Config) (*Cluster, error) {
 	return &Cluster{Client: client, Dynamic: dynamicClient, Poll: 250 * time.Millisecond, web: web, config: config}, nil
 }
 
-// Direct creates a client for a single API server, with the same credentials. dial has to connect to that server, without the
-// load balancer or any proxy in between. The client only accepts a server of this cluster, with a certificate from its CA.
+// Direct creates a client for a single API server, with the same credentials. dial has to connect to that server,
+// without the load balancer or any proxy in between. The client only accepts a server of this cluster, with a
+// certificate from its CA.
 func (c *Cluster) Direct(ctx context.Context, dial DialFunc) (*Cluster, error) {
 	ca, err := c.RootCA(ctx)
 	if err != nil {
 		return nil, err
 	}
 	config := rest.CopyConfig(c.config)
-	config.Host, config.APIPath = "https://127.0.0.1:6443", "" // the certificate of every k0s API server includes this address
+	// The certificate of every k0s API server includes this address.
+	config.Host, config.APIPath = "https://127.0.0.1:6443", ""
 	config.Dial, config.Proxy = dial, nil
 	config.Insecure, config.ServerName = false, ""
 	config.CAFile, config.CAData = "", ca
 	return ConnectTo(config)
 }
 
-// At creates a client for another URL of the same API, with the same credentials. If dial is nil, it connects from this machine.
+// At creates a client for another URL of the same API, with the same credentials. If dial is nil, it connects from this
+// machine.
 func (c *Cluster) At(server string, dial DialFunc) (*Cluster, error) {
 	config := rest.CopyConfig(c.config)
 	config.Host, config.APIPath, config.Dial = server, "", dial
@@ -99,7 +102,8 @@ func (c *Cluster) At(server string, dial DialFunc) (*Cluster, error) {
 // Server returns the API server's URL from the kubeconfig.
 func (c *Cluster) Server() string { return c.config.Host }
 
-// Close closes idle connections. Call it for short-lived clients too, because client-go keeps a transport for each dialer.
+// Close closes idle connections. Call it for short-lived clients too, because client-go keeps a transport for each
+// dialer.
 func (c *Cluster) Close() {
 	if c.web != nil {
 		utilnet.CloseIdleConnectionsFor(c.web.Transport)
@@ -119,7 +123,8 @@ func (c *Cluster) Ready(ctx context.Context) error {
 	return nil
 }
 
-// failedChecks returns the names of the failed checks in a response from /readyz. Their lines look like "[-]etcd failed: reason withheld".
+// failedChecks returns the names of the failed checks in a response from /readyz. Their lines look like "[-]etcd
+// failed: reason withheld".
 func failedChecks(body []byte) []string {
 	var names []string
 	for line := range strings.Lines(string(body)) {
@@ -144,8 +149,8 @@ func ServerVersion(ctx context.Context, api rest.Interface) (string, error) {
 	return info.GitVersion, nil
 }
 
-// RootCA returns the certificate of the cluster's CA in PEM. Kubernetes publishes it in every namespace. The kubeconfig can
-// contain a different one, if it connects through a proxy with its own certificate.
+// RootCA returns the certificate of the cluster's CA in PEM. Kubernetes publishes it in every namespace. The kubeconfig
+// can contain a different one, if it connects through a proxy with its own certificate.
 func (c *Cluster) RootCA(ctx context.Context) ([]byte, error) {
 	const name = "kube-root-ca.crt"
 	object, err := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})

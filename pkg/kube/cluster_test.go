@@ -75,7 +75,8 @@ func TestCloseClosesConnections(t *testing.T) {
 	}
 }
 
-// TestDirect checks that the client bypasses a proxy and only accepts a server with a certificate from the cluster's CA.
+// TestDirect checks that the client bypasses a proxy and only accepts a server with a certificate from the cluster's
+// CA.
 func TestDirect(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") != "Bearer secret" || r.URL.Path != "/readyz" {

@@ -18,7 +18,8 @@ func (c *Cluster) clusterConfigs() dynamic.ResourceInterface {
 	return c.Dynamic.Resource(resource).Namespace(metav1.NamespaceSystem)
 }
 
-// ClusterConfig returns the object with k0s's dynamic configuration, and the text that UpdateClusterConfig has saved with it.
+// ClusterConfig returns the object with k0s's dynamic configuration, and the text that UpdateClusterConfig has saved
+// with it.
 func (c *Cluster) ClusterConfig(ctx context.Context) (object map[string]any, applied string, err error) {
 	found, err := c.clusterConfigs().Get(ctx, "k0s", metav1.GetOptions{})
 	if err != nil {

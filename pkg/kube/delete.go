@@ -14,8 +14,9 @@ import (
 
 // These functions delete the objects of a removed controller. If an object no longer exists, that's not an error.
 
-// DeleteNode deletes a Node. Kubernetes deletes its pods up to a minute later (Kubernetes v1.36, pkg/controller/podgc), and only then
-// replaces them. So this deletes the syncer's pods at once. That's safe even if they still run, because they elect a leader.
+// DeleteNode deletes a Node. Kubernetes deletes its pods up to a minute later (Kubernetes v1.36, pkg/controller/podgc),
+// and only then replaces them. So this deletes the syncer's pods at once. That's safe even if they still run, because
+// they elect a leader.
 func (c *Cluster) DeleteNode(ctx context.Context, name string) error {
 	err := c.Client.CoreV1().Nodes().Delete(ctx, name, metav1.DeleteOptions{})
 	if err := deleteError("Node", name, err); err != nil {
@@ -34,14 +35,15 @@ func (c *Cluster) DeleteControlNode(ctx context.Context, name string) error {
 	return deleteError("ControlNode", name, err)
 }
 
-// DeleteEtcdMember deletes an EtcdMember, k0s's object for an etcd member. Remove the member itself first, because this doesn't.
+// DeleteEtcdMember deletes an EtcdMember, k0s's object for an etcd member. Remove the member itself first, because this
+// doesn't.
 func (c *Cluster) DeleteEtcdMember(ctx context.Context, name string) error {
 	err := c.Dynamic.Resource(EtcdMembersResource()).Delete(ctx, name, metav1.DeleteOptions{})
 	return deleteError("EtcdMember", name, err)
 }
 
-// DeleteController deletes all objects of a controller that's no longer an etcd member. The EtcdMember goes last, because after an
-// interruption, the next run finds the controller by it.
+// DeleteController deletes all objects of a controller that's no longer an etcd member. The EtcdMember goes last,
+// because after an interruption, the next run finds the controller by it.
 func (c *Cluster) DeleteController(ctx context.Context, member EtcdMember) error {
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
@@ -70,8 +72,9 @@ func (c *Cluster) DeleteControllerLease(ctx context.Context, name string) error 
 	return deleteError("Lease", own, leases.Delete(ctx, own, metav1.DeleteOptions{}))
 }
 
-// DeleteLeaderLeases deletes the Leases with which k0s, kube-controller-manager and kube-scheduler elect their leaders. After all holders were
-// lost, others would otherwise wait up to a minute before they take over. A holder that still runs creates its Lease again.
+// DeleteLeaderLeases deletes the Leases with which k0s, kube-controller-manager and kube-scheduler elect their leaders.
+// After all holders were lost, others would otherwise wait up to a minute before they take over. A holder that still
+// runs creates its Lease again.
 func (c *Cluster) DeleteLeaderLeases(ctx context.Context) error {
 	for _, namespace := range []string{controllerLeaseNamespace, metav1.NamespaceSystem, "k0s-autopilot"} {
 		leases := c.Client.CoordinationV1().Leases(namespace)

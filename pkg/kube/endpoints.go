@@ -24,8 +24,8 @@ type APIService struct {
 	stale      bool // the stale EndpointSlice still exists
 }
 
-// staleSlice is the EndpointSlice that the API server's own reconciler writes. After spec.api.externalAddress is set, k0s
-// disables that reconciler, and the EndpointSlice is no longer updated.
+// staleSlice is the EndpointSlice that the API server's own reconciler writes. After spec.api.externalAddress is set,
+// k0s disables that reconciler, and the EndpointSlice is no longer updated.
 const staleSlice = "kubernetes"
 
 // APIService returns the state of the Service default/kubernetes.
@@ -77,23 +77,26 @@ func appendAddresses(addresses []netip.Addr, texts []string) []netip.Addr {
 	return addresses
 }
 
-// NeedsRepair reports whether pods may not reach the API through the load balancer, because the Endpoints object isn't mirrored
-// to an EndpointSlice, or because the stale one still exists. Only use it for a control plane with spec.api.externalAddress.
+// NeedsRepair reports whether pods may not reach the API through the load balancer, because the Endpoints object isn't
+// mirrored to an EndpointSlice, or because the stale one still exists. Only use it for a control plane with
+// spec.api.externalAddress.
 func (s APIService) NeedsRepair() bool { return s.skipMirror || s.stale }
 
-// RepairAPIService points kubernetes.default at the load balancer. That's necessary after spec.api.externalAddress was added to a
-// running cluster. k0s then writes the load balancer's addresses to the Endpoints object. But Kubernetes doesn't mirror them to
-// an EndpointSlice, because of a label from the API server's own reconciler, whose EndpointSlice remains too.
+// RepairAPIService points kubernetes.default at the load balancer. That's necessary after spec.api.externalAddress was
+// added to a running cluster. k0s then writes the load balancer's addresses to the Endpoints object. But Kubernetes
+// doesn't mirror them to an EndpointSlice, because of a label from the API server's own reconciler, whose EndpointSlice
+// remains too.
 //
-// It removes the label first and the stale EndpointSlice last, so that there's always an EndpointSlice. It waits until ctx ends,
-// and you can safely run it again.
+// It removes the label first and the stale EndpointSlice last, so that there's always an EndpointSlice. It waits until
+// ctx ends, and you can safely run it again.
 func (c *Cluster) RepairAPIService(ctx context.Context, isBalancer func(netip.Addr) bool) error {
 	onlyBalancers := func(addresses []netip.Addr) bool {
 		return len(addresses) > 0 && !slices.ContainsFunc(addresses, func(a netip.Addr) bool { return !isBalancer(a) })
 	}
 	err := c.awaitAPIService(ctx, func(s APIService) error {
 		if !onlyBalancers(s.endpoints) {
-			return fmt.Errorf("its Endpoints are still %s: k0s hasn't set them to the load balancer's address yet", s.endpoints)
+			return fmt.Errorf("its Endpoints are still %s: k0s hasn't set them to the load balancer's address yet",
+				s.endpoints)
 		}
 		return nil
 	})
@@ -108,7 +111,8 @@ func (c *Cluster) RepairAPIService(ctx context.Context, isBalancer func(netip.Ad
 	}
 	err = c.awaitAPIService(ctx, func(s APIService) error {
 		if !onlyBalancers(s.mirrored) {
-			return errors.New("its Endpoints aren't mirrored to an EndpointSlice yet: check whether kube-controller-manager is running")
+			return errors.New("its Endpoints aren't mirrored to an EndpointSlice yet: " +
+				"check whether kube-controller-manager is running")
 		}
 		return nil
 	})

@@ -76,8 +76,8 @@ func TestNeedsRepair(t *testing.T) {
 	}
 }
 
-// apiServer returns a fake API. After the given number of reads, k0s sets the Endpoints to the address. The API mirrors Endpoints
-// that don't have the label.
+// apiServer returns a fake API. After the given number of reads, k0s sets the Endpoints to the address. The API mirrors
+// Endpoints that don't have the label.
 func apiServer(t *testing.T, reads int, address string, objects ...runtime.Object) (*Cluster, *fake.Clientset) {
 	t.Helper()
 	client := fake.NewClientset(objects...)

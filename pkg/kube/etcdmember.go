@@ -23,7 +23,8 @@ func EtcdMembersResource() schema.GroupVersionResource {
 	return schema.GroupVersionResource{Group: "etcd.k0sproject.io", Version: "v1beta1", Resource: "etcdmembers"}
 }
 
-// EtcdMember is k0s's object for an etcd member (etcd.k0sproject.io/v1beta1). k0s creates it when the member becomes a voter.
+// EtcdMember is k0s's object for an etcd member (etcd.k0sproject.io/v1beta1). k0s creates it when the member becomes a
+// voter.
 type EtcdMember struct {
 	Name        string // the host's name in lower case
 	Lease       string // name of the controller's Lease, or "" if k0s hasn't written it
@@ -38,8 +39,9 @@ type EtcdMember struct {
 
 const leaseLabel = "k0s.k0sproject.io/controller-lease"
 
-// Node returns the name of the controller's Node, if it runs a kubelet. With --hostname-override, it isn't the host's name. k0s derives the
-// Lease's name from it (k0s v1.34.10 and v1.36.3, pkg/component/controller/etcd_member_reconciler.go).
+// Node returns the name of the controller's Node, if it runs a kubelet. With --hostname-override, it isn't the host's
+// name. k0s derives the Lease's name from it (k0s v1.34.10 and v1.36.3,
+// pkg/component/controller/etcd_member_reconciler.go).
 func (m EtcdMember) Node() string {
 	return cmp.Or(strings.TrimPrefix(m.Lease, controllerLeasePrefix), m.Name)
 }
@@ -82,7 +84,8 @@ func (c *Cluster) ForgetBackups(ctx context.Context) error {
 	return nil
 }
 
-// annotateEtcdMember changes annotations. The value nil removes one. If the object no longer exists, that's not an error.
+// annotateEtcdMember changes annotations. The value nil removes one. If the object no longer exists, that's not an
+// error.
 func (c *Cluster) annotateEtcdMember(ctx context.Context, name string, annotations map[string]any) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"annotations": annotations}})
 	if err == nil {

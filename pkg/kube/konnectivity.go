@@ -19,8 +19,8 @@ const agents = "konnectivity-agent"
 // noAgent is the API server's error if no konnectivity agent is connected to it (apiserver-network-proxy, pkg/server).
 const noAgent = "No agent available"
 
-// CheckKonnectivity returns an error if no konnectivity agent is connected to this API server. It then can't connect to Nodes. Other
-// errors don't count, because they say nothing about konnectivity.
+// CheckKonnectivity returns an error if no konnectivity agent is connected to this API server. It then can't connect to
+// Nodes. Other errors don't count, because they say nothing about konnectivity.
 func (c *Cluster) CheckKonnectivity(ctx context.Context) error {
 	nodes, err := c.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{Limit: 1})
 	if err != nil || len(nodes.Items) == 0 {
@@ -34,7 +34,8 @@ func (c *Cluster) CheckKonnectivity(ctx context.Context) error {
 	return nil
 }
 
-// AgentKeepalive reports whether konnectivity's agents check their idle connections. It's true if there are no agents yet.
+// AgentKeepalive reports whether konnectivity's agents check their idle connections. It's true if there are no agents
+// yet.
 func (c *Cluster) AgentKeepalive(ctx context.Context) (bool, error) {
 	d, err := c.Client.AppsV1().DaemonSets(metav1.NamespaceSystem).Get(ctx, agents, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -51,8 +52,8 @@ func hasKeepalive(d *appsv1.DaemonSet) bool {
 	return slices.ContainsFunc(d.Spec.Template.Spec.Containers[0].Args, isKeepalive)
 }
 
-// UpdateAgents lets the API server apply its admission policies to the DaemonSet of konnectivity's agents. It returns an error if they still
-// don't check idle connections, because API servers take about a second to notice a new policy.
+// UpdateAgents lets the API server apply its admission policies to the DaemonSet of konnectivity's agents. It returns
+// an error if they still don't check idle connections, because API servers take about a second to notice a new policy.
 func (c *Cluster) UpdateAgents(ctx context.Context) error {
 	daemonSets := c.Client.AppsV1().DaemonSets(metav1.NamespaceSystem)
 	d, err := daemonSets.Patch(ctx, agents, types.MergePatchType, []byte("{}"), metav1.PatchOptions{})

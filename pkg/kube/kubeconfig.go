@@ -29,8 +29,8 @@ func AuthorityOf(kubeconfig []byte) ([]byte, error) {
 	return config.Clusters[current.Cluster].CertificateAuthorityData, nil
 }
 
-// Fingerprint returns the SHA-256 of the first certificate in a PEM text, in hexadecimal. It doesn't depend on the text's
-// whitespace and comments.
+// Fingerprint returns the SHA-256 of the first certificate in a PEM text, in hexadecimal. It doesn't depend on the
+// text's whitespace and comments.
 func Fingerprint(text []byte) (string, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -40,7 +40,8 @@ func Fingerprint(text []byte) (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// ValidFor returns how long the first certificate in a PEM text is still valid. If it has expired, the duration is negative.
+// ValidFor returns how long the first certificate in a PEM text is still valid. If it has expired, the duration is
+// negative.
 func ValidFor(text []byte, now time.Time) (time.Duration, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -105,8 +106,8 @@ func Named(kubeconfig []byte, name, server string) (*clientcmdapi.Config, error)
 	}, nil
 }
 
-// SameCluster reports whether both kubeconfigs have the same server and CA for the context with this name, and whether that
-// context is complete in the first one.
+// SameCluster reports whether both kubeconfigs have the same server and CA for the context with this name, and whether
+// that context is complete in the first one.
 func SameCluster(config, other *clientcmdapi.Config, name string) bool {
 	context := config.Contexts[name]
 	if context == nil || context.Cluster != name || config.AuthInfos[context.AuthInfo] == nil {

@@ -11,7 +11,9 @@ import (
 )
 
 // listObjects lists objects of one of k0s's kinds. If the cluster doesn't have that kind, there are none.
-func listObjects[T any](ctx context.Context, resource dynamic.ResourceInterface, kind string, read func(*unstructured.Unstructured) T) ([]T, error) {
+func listObjects[T any](
+	ctx context.Context, resource dynamic.ResourceInterface, kind string, read func(*unstructured.Unstructured) T,
+) ([]T, error) {
 	list, err := resource.List(ctx, metav1.ListOptions{})
 	if apierrors.IsNotFound(err) {
 		return nil, nil

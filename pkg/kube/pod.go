@@ -7,8 +7,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-// podProblem returns the pod's name and node, and the reason why it isn't ready. It returns "" for a pod that's ready, and for
-// one that has finished or is being deleted, because another pod replaces it.
+// podProblem returns the pod's name and node, and the reason why it isn't ready. It returns "" for a pod that's ready,
+// and for one that has finished or is being deleted, because another pod replaces it.
 func podProblem(pod *corev1.Pod, events []corev1.Event) string {
 	if pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return ""
@@ -25,8 +25,8 @@ func podProblem(pod *corev1.Pod, events []corev1.Event) string {
 	return name + ": " + notReadyReason(pod, events)
 }
 
-// notReadyReason gets the reason from the pod's status. While a pod waits for its network or volumes, only its events contain the
-// reason, so it uses the latest one.
+// notReadyReason gets the reason from the pod's status. While a pod waits for its network or volumes, only its events
+// contain the reason, so it uses the latest one.
 func notReadyReason(pod *corev1.Pod, events []corev1.Event) string {
 	for _, condition := range pod.Status.Conditions {
 		if condition.Type == corev1.PodScheduled && condition.Status == corev1.ConditionFalse {

@@ -21,9 +21,11 @@ const (
 	SyncerNamespace = "kubectl-ha"
 	// SyncerName is the name of the syncer's Deployment, and the label app.kubernetes.io/name of its pods.
 	SyncerName = "ha-syncer"
-	// SyncerStatusName is the syncer's ConfigMap with the status of each load balancer: one entry each, with a SyncerStatus in JSON.
+	// SyncerStatusName is the syncer's ConfigMap with the status of each load balancer: one entry each, with a
+	// SyncerStatus in JSON.
 	SyncerStatusName = "ha-syncer-status"
-	// SyncerLease is the Lease that the active replica holds, in the syncer's namespace. Only this replica changes load balancers.
+	// SyncerLease is the Lease that the active replica holds, in the syncer's namespace. Only this replica changes load
+	// balancers.
 	SyncerLease = "ha-syncer"
 )
 
@@ -68,7 +70,8 @@ type ServerStatus struct {
 	State   string `json:"state"`
 }
 
-// SyncerStatuses returns the syncer's status for each load balancer, sorted by address. Without a syncer, it returns nil.
+// SyncerStatuses returns the syncer's status for each load balancer, sorted by address. Without a syncer, it returns
+// nil.
 func (c *Cluster) SyncerStatuses(ctx context.Context) ([]SyncerStatus, error) {
 	object, err := c.Client.CoreV1().ConfigMaps(SyncerNamespace).Get(ctx, SyncerStatusName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -89,7 +92,8 @@ func (c *Cluster) SyncerStatuses(ctx context.Context) ([]SyncerStatus, error) {
 	return statuses, nil
 }
 
-// SyncerRenewal returns when the syncer last renewed its Lease, by its own clock. Without a Lease, it returns the zero time.
+// SyncerRenewal returns when the syncer last renewed its Lease, by its own clock. Without a Lease, it returns the zero
+// time.
 func (c *Cluster) SyncerRenewal(ctx context.Context) (time.Time, error) {
 	lease, err := c.Client.CoordinationV1().Leases(SyncerNamespace).Get(ctx, SyncerLease, metav1.GetOptions{})
 	if err != nil && !apierrors.IsNotFound(err) {
@@ -101,8 +105,8 @@ func (c *Cluster) SyncerRenewal(ctx context.Context) (time.Time, error) {
 	return lease.Spec.RenewTime.Time, nil
 }
 
-// MarkEtcdMember sets DrainAnnotation, so that the syncer drains the member's host. The value is the command or user that wants
-// this. An empty value removes the annotation. If the object no longer exists, that's not an error.
+// MarkEtcdMember sets DrainAnnotation, so that the syncer drains the member's host. The value is the command or user
+// that wants this. An empty value removes the annotation. If the object no longer exists, that's not an error.
 func (c *Cluster) MarkEtcdMember(ctx context.Context, name, by string) error {
 	var value any
 	if by != "" {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Wait checks a condition at every interval until it returns nil or ctx ends. If ctx ends, the error contains the condition's
-// last error from before that.
+// Wait checks a condition at every interval until it returns nil or ctx ends. If ctx ends, the error contains the
+// condition's last error from before that.
 func Wait(ctx context.Context, interval time.Duration, condition func(context.Context) error) error {
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()

@@ -1,8 +1,8 @@
 //go:build linux
 
-// Package lbhelper runs on the HAProxy host, as the only command that the syncer's SSH key can start. It lets the syncer change
-// the servers in HAProxy's managed block, within a policy that only root can change. It uses package haproxy like the plugins do,
-// but accesses HAProxy's lock, file and runtime API locally.
+// Package lbhelper runs on the HAProxy host, as the only command that the syncer's SSH key can start. It lets the
+// syncer change the servers in HAProxy's managed block, within a policy that only root can change. It uses package
+// haproxy like the plugins do, but accesses HAProxy's lock, file and runtime API locally.
 package lbhelper
 
 import (
@@ -41,8 +41,8 @@ const (
 	lockWait = 5 * time.Second
 )
 
-// New returns a Helper for the HAProxy on this host. The caller's address or user is for the lock file. log is called for everything
-// that's changed or refused.
+// New returns a Helper for the HAProxy on this host. The caller's address or user is for the lock file. log is called
+// for everything that's changed or refused.
 func New(policy *Policy, caller string, log func(line string)) *Helper {
 	return newHelper(policy, caller, log, filepath.Dir(haproxy.ChangeLock), service{})
 }
@@ -51,9 +51,9 @@ func newHelper(policy *Policy, caller string, log func(string), folder string, s
 	h := &Helper{policy: policy, caller: caller, log: log, folder: folder}
 	h.balancer = haproxy.NewBalancer(machine{}, service, policy.Spec(), haproxy.Options{
 		Observe: func(a haproxy.Action) { log(a.String()) },
-		// Polling the local socket is cheap, and a healthy server passes its check within a second. The syncer only asks for
-		// servers that are ready. If a check takes longer, something else is wrong, and it shouldn't delay other changes. HAProxy
-		// keeps checking the server, and the next request can enable it.
+		// Polling the local socket is cheap, and a healthy server passes its check within a second. The syncer only
+		// asks for servers that are ready. If a check takes longer, something else is wrong, and it shouldn't delay
+		// other changes. HAProxy keeps checking the server, and the next request can enable it.
 		Interval: 10 * time.Millisecond, CheckTimeout: 2 * time.Second,
 	})
 	return h
@@ -83,8 +83,8 @@ func (h *Helper) Answer(ctx context.Context, in io.Reader, out io.Writer) error 
 	return json.NewEncoder(out).Encode(response)
 }
 
-// change applies a request while it holds HAProxy's lock. If a command is changing the control plane, it fails immediately instead of
-// waiting, because the request could be outdated by then.
+// change applies a request while it holds HAProxy's lock. If a command is changing the control plane, it fails
+// immediately instead of waiting, because the request could be outdated by then.
 func (h *Helper) change(ctx context.Context, request *wire.Apply) (*wire.Response, error) {
 	holder := "ha-lb-helper for " + h.caller
 	unlock, err := lock(ctx, filepath.Join(h.folder, filepath.Base(haproxy.ChangeLock)), holder, lockWait)
@@ -132,7 +132,8 @@ func (h *Helper) apply(ctx context.Context, request *wire.Apply) (*wire.Response
 		return nil, &wire.Error{Kind: wire.Stopped, Message: message}
 	}
 	if plan.Actions[0].Kind != haproxy.ActWrite {
-		// An invalid file would otherwise only be noticed when the new one is validated, after the first runtime changes.
+		// An invalid file would otherwise only be noticed when the new one is validated, after the first runtime
+		// changes.
 		if err := h.checkFile(ctx, current); err != nil {
 			return nil, err
 		}
@@ -167,14 +168,15 @@ func (h *Helper) closeStuck(ctx context.Context, runtime *haproxy.Runtime) error
 	return nil
 }
 
-// hasEmptyFile says whether HAProxy's file exists but is empty, as on a reinstalled host. HAProxy can't start with an empty file,
-// unless it has a master socket. Someone who stops HAProxy on purpose has no reason to empty its file.
+// hasEmptyFile says whether HAProxy's file exists but is empty, as on a reinstalled host. HAProxy can't start with an
+// empty file, unless it has a master socket. Someone who stops HAProxy on purpose has no reason to empty its file.
 func hasEmptyFile(current *haproxy.Current) bool {
 	return current.Config != nil && len(bytes.TrimSpace(current.Config)) == 0
 }
 
-// checkFile checks that HAProxy could restart with its current file. It does this once per content, before runtime changes and if
-// there's nothing to change. Someone may have broken the file by hand, which HAProxy only notices when it reloads.
+// checkFile checks that HAProxy could restart with its current file. It does this once per content, before runtime
+// changes and if there's nothing to change. Someone may have broken the file by hand, which HAProxy only notices when
+// it reloads.
 func (h *Helper) checkFile(ctx context.Context, current *haproxy.Current) error {
 	if valid, err := os.ReadFile(h.validPath()); len(current.Config) == 0 ||
 		err == nil && bytes.Equal(valid, current.Hash[:]) {
@@ -255,7 +257,8 @@ func expiryOf(path string) time.Time {
 // report returns the state of HAProxy. It only includes the managed block, not the user's part of the file.
 func (h *Helper) report(current *haproxy.Current) *wire.Report {
 	r := &wire.Report{
-		Managed: current.HasBlock, Running: current.Running, Networks: h.policy.Networks, MaxRemovalPercent: h.policy.MaxRemovalPercent,
+		Managed: current.HasBlock, Running: current.Running, Networks: h.policy.Networks,
+		MaxRemovalPercent: h.policy.MaxRemovalPercent,
 	}
 	for _, slot := range current.Slots {
 		r.Slots = append(r.Slots, wire.Slot{Name: slot.Name, Address: slot.Address, Enabled: slot.Enabled})
@@ -267,7 +270,8 @@ func (h *Helper) report(current *haproxy.Current) *wire.Report {
 		return r
 	}
 	r.Process = &wire.Process{
-		PID: current.Runtime.PID, Version: current.Runtime.Version, UptimeSeconds: int64(current.Runtime.Uptime.Seconds()),
+		PID: current.Runtime.PID, Version: current.Runtime.Version,
+		UptimeSeconds: int64(current.Runtime.Uptime.Seconds()),
 	}
 	for _, backend := range current.Spec.Backends() {
 		for _, server := range current.Runtime.Backend(backend.Name) {

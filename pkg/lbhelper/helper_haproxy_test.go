@@ -317,8 +317,8 @@ func TestHAProxyIsProtectedFromUnsafeChanges(t *testing.T) {
 	}
 	h.refused(many, "exceed the limit")
 
-	// An invalid file is detected before any change, and even if there's nothing to change. This also works if the file was valid
-	// earlier.
+	// An invalid file is detected before any change, and even if there's nothing to change. This also works if the file
+	// was valid earlier.
 	current := []int{1, 2, 3}
 	for _, next := range [][]int{{1, 2}, {1}} {
 		valid, err := os.ReadFile(h.policy.ConfigPath)

@@ -127,8 +127,8 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	}
 }
 
-// A change that was requested before a command started may be outdated by the time the command is done. The helper must not delay
-// commands either.
+// A change that was requested before a command started may be outdated by the time the command is done. The helper must
+// not delay commands either.
 func TestNoChangesDuringCommand(t *testing.T) {
 	h := newHost(t, "global\n")
 	unlock, err := lock(t.Context(), filepath.Join(h.folder, filepath.Base(haproxy.OperationLock)), "anna@laptop", 0)

@@ -58,10 +58,12 @@ func (machine) Output(ctx context.Context, command shell.Command, stdin io.Reade
 // ReadFile reads a file.
 func (machine) ReadFile(_ context.Context, path string) ([]byte, error) { return os.ReadFile(path) }
 
-// WriteFile replaces a file atomically. With mode 0, the new file keeps the owner, mode, ACL and SELinux context of the old one.
+// WriteFile replaces a file atomically. With mode 0, the new file keeps the owner, mode, ACL and SELinux context of the
+// old one.
 func (machine) WriteFile(_ context.Context, path string, data []byte, mode fs.FileMode) (err error) {
 	defer func() {
-		// A PathError contains the temporary file's random name. The syncer only reports an error again if its text changes.
+		// A PathError contains the temporary file's random name. The syncer only reports an error again if its text
+		// changes.
 		if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
 			err = cause.Err
 		}
@@ -169,8 +171,8 @@ func (machine) Lock(context.Context, string) (unlock func() error, err error) {
 	return func() error { return nil }, nil
 }
 
-// lock locks a file. If another process holds the lock for longer than wait, the error is a lockedError. The lock is also released when
-// this process ends.
+// lock locks a file. If another process holds the lock for longer than wait, the error is a lockedError. The lock is
+// also released when this process ends.
 func lock(ctx context.Context, path, holder string, wait time.Duration) (unlock func(), err error) {
 	err = os.MkdirAll(filepath.Dir(path), 0o700)
 	var file *os.File

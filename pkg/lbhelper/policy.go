@@ -23,8 +23,8 @@ const (
 	DefaultMaxRemovalPercent = 34
 )
 
-// Policy limits what the syncer can do on this host. It also has the settings of HAProxy's managed block, which the syncer can't
-// change. Only root can write it.
+// Policy limits what the syncer can do on this host. It also has the settings of HAProxy's managed block, which the
+// syncer can't change. Only root can write it.
 type Policy struct {
 	// Name is the load balancer's name in the cluster file and in the block's markers.
 	Name        string            `json:"name"`
@@ -39,7 +39,8 @@ type Policy struct {
 	CAFile      string            `json:"caFile,omitempty"`
 	ClientFile  string            `json:"clientFile,omitempty"`
 
-	// VirtualAddress moves between the load balancers. The helper reports whether this host has it. It's invalid if there's none.
+	// VirtualAddress moves between the load balancers. The helper reports whether this host has it. It's invalid if
+	// there's none.
 	VirtualAddress netip.Addr `json:"virtualAddress,omitzero"`
 	// Networks can contain the addresses of new servers. There's no default.
 	Networks []netip.Prefix `json:"networks"`
@@ -59,7 +60,8 @@ type Ports struct {
 // ParsePolicy parses a policy. It must be a single JSON object without unknown fields.
 func ParsePolicy(data []byte) (*Policy, error) {
 	policy := &Policy{
-		Ports: Ports(haproxy.Spec{}.WithDefaults().Ports), MaxServers: DefaultMaxServers, MaxRemovalPercent: DefaultMaxRemovalPercent,
+		Ports: Ports(haproxy.Spec{}.WithDefaults().Ports), MaxServers: DefaultMaxServers,
+		MaxRemovalPercent: DefaultMaxRemovalPercent,
 	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.DisallowUnknownFields()
@@ -104,14 +106,15 @@ func (p *Policy) Spec() haproxy.Spec {
 func (p *Policy) check(current *haproxy.Current, servers []haproxy.BackendServer) error {
 	var errs []error
 	if len(servers) > p.MaxServers {
-		errs = append(errs, fmt.Errorf("%d servers exceed the limit of %d: raise maxServers in lb-helper.json on this host",
-			len(servers), p.MaxServers))
+		errs = append(errs, fmt.Errorf("%d servers exceed the limit of %d: raise maxServers in lb-helper.json on "+
+			"this host", len(servers), p.MaxServers))
 	}
 	for _, s := range servers {
 		allowed := slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Contains(s.Address) })
 		if !allowed && !hasServer(current, s.Address) {
-			errs = append(errs, fmt.Errorf("server %s: this host's policy doesn't allow the address %s: add its network to "+
-				"spec.syncer.networks in the cluster file, and run kubectl ha-init", s.Name, s.Address))
+			errs = append(errs, fmt.Errorf("server %s: this host's policy doesn't allow the address %s: "+
+				"add its network to spec.syncer.networks in the cluster file, and run kubectl ha-init",
+				s.Name, s.Address))
 		}
 	}
 	if !slices.ContainsFunc(servers, func(s haproxy.BackendServer) bool { return s.Active }) {
@@ -119,14 +122,14 @@ func (p *Policy) check(current *haproxy.Current, servers []haproxy.BackendServer
 	}
 	up, gone := removed(current, servers)
 	if limit := wire.Removable(p.MaxRemovalPercent, up); len(gone) > limit {
-		errs = append(errs, fmt.Errorf("can't remove %s at once: this host's policy allows removing %d of %d healthy servers",
-			strings.Join(gone, ", "), limit, up))
+		errs = append(errs, fmt.Errorf("can't remove %s at once: this host's policy allows removing %d of %d healthy "+
+			"servers", strings.Join(gone, ", "), limit, up))
 	}
 	return errors.Join(errs...)
 }
 
-// hasServer says whether HAProxy already has a server with this address, in its file or its process. Such an address is always
-// allowed.
+// hasServer says whether HAProxy already has a server with this address, in its file or its process. Such an address is
+// always allowed.
 func hasServer(current *haproxy.Current, address netip.Addr) bool {
 	if slices.ContainsFunc(current.Slots, func(s haproxy.Slot) bool { return s.Used() && s.Address == address }) {
 		return true
@@ -138,8 +141,8 @@ func hasServer(current *haproxy.Current, address netip.Addr) bool {
 	})
 }
 
-// removed returns how many addresses receive traffic now, and lists those that no longer will. Unhealthy servers don't count. If
-// HAProxy is running but can't be queried, the enabled servers in its file count as healthy.
+// removed returns how many addresses receive traffic now, and lists those that no longer will. Unhealthy servers don't
+// count. If HAProxy is running but can't be queried, the enabled servers in its file count as healthy.
 func removed(current *haproxy.Current, servers []haproxy.BackendServer) (up int, gone []string) {
 	serving := map[netip.Addr]bool{}
 	if current.Running && current.Runtime == nil {

@@ -12,8 +12,8 @@ import (
 // maxPolicy limits the size of the policy file.
 const maxPolicy = 64 << 10
 
-// LoadPolicy reads this host's policy. If anyone but root can write the file, that's an error, because they could then allow the
-// syncer more.
+// LoadPolicy reads this host's policy. If anyone but root can write the file, that's an error, because they could then
+// allow the syncer more.
 func LoadPolicy(path string) (*Policy, error) {
 	policy, err := loadPolicy(path, 0)
 	if err != nil {
@@ -34,7 +34,8 @@ func loadPolicy(path string, owner uint32) (*Policy, error) {
 	}
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok || !info.Mode().IsRegular() || stat.Uid != owner || info.Mode().Perm()&0o022 != 0 {
-		return nil, fmt.Errorf("it must be a regular file that only root can write: run 'chown root %s; chmod 644 %s'", path, path)
+		return nil, fmt.Errorf("it must be a regular file that only root can write: run 'chown root %s; chmod 644 %s'",
+			path, path)
 	}
 	data, err := io.ReadAll(io.LimitReader(file, maxPolicy))
 	if err != nil {

@@ -34,12 +34,12 @@ func (service) Running(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// isStoppedUnit says whether systemctl's exit code means that the unit is stopped or doesn't exist (see systemctl(1)). With other
-// codes, it couldn't find out.
+// isStoppedUnit says whether systemctl's exit code means that the unit is stopped or doesn't exist (see systemctl(1)).
+// With other codes, it couldn't find out.
 func isStoppedUnit(exitCode int) bool { return exitCode == 3 || exitCode == 4 }
 
-// isStoppedService says whether rc-service's exit code means that the service is stopped. The shell returns 127 if there's no
-// rc-service.
+// isStoppedService says whether rc-service's exit code means that the service is stopped. The shell returns 127 if
+// there's no rc-service.
 func isStoppedService(exitCode int) bool { return exitCode != 127 }
 
 // Start starts HAProxy. The helper only does this if HAProxy's file is empty.

@@ -39,7 +39,8 @@ type Drainer struct {
 }
 
 const (
-	// retryEviction is the time that kubectl drain waits before it retries an eviction that a PodDisruptionBudget refused.
+	// retryEviction is the time that kubectl drain waits before it retries an eviction that a PodDisruptionBudget
+	// refused.
 	retryEviction = 5 * time.Second
 	chunkSize     = 500
 )
@@ -52,7 +53,8 @@ func (d *Drainer) helper(ctx context.Context, timeout time.Duration) *drain.Help
 	}
 	return &drain.Helper{
 		Ctx: ctx, Client: d.Client, Timeout: timeout, ChunkSize: chunkSize,
-		Force: d.Options.Force, GracePeriodSeconds: d.Options.GracePeriod, IgnoreAllDaemonSets: d.Options.IgnoreDaemonSets,
+		Force: d.Options.Force, GracePeriodSeconds: d.Options.GracePeriod,
+		IgnoreAllDaemonSets: d.Options.IgnoreDaemonSets,
 		// kubectl's own check allows no exceptions, so protectEmptyDirs replaces it.
 		DeleteEmptyDirData: true, AdditionalFilters: []drain.PodFilter{d.protectEmptyDirs},
 		DisableEviction: d.Options.DisableEviction,
@@ -80,8 +82,8 @@ func (d *Drainer) protectEmptyDirs(pod corev1.Pod) drain.PodDeleteStatus {
 }
 
 // isScratch reports whether a volume is the emptyDir of k0s's own metrics-server. It only contains a certificate that
-// metrics-server creates at every start. The check uses the service account rather than labels: any pod can have those labels,
-// but only users who can create pods in kube-system can use that account.
+// metrics-server creates at every start. The check uses the service account rather than labels: any pod can have those
+// labels, but only users who can create pods in kube-system can use that account.
 func isScratch(pod *corev1.Pod, volume string) bool {
 	isMetricsServer := pod.Namespace == metav1.NamespaceSystem && pod.Spec.ServiceAccountName == "metrics-server"
 	return isMetricsServer && volume == "tmp-dir"
@@ -99,8 +101,8 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Pods lists the pods that a drain would evict, as "namespace/name". If some pods prevent the drain, the error names them and the
-// flag that allows it.
+// Pods lists the pods that a drain would evict, as "namespace/name". If some pods prevent the drain, the error names
+// them and the flag that allows it.
 func (d *Drainer) Pods(ctx context.Context) ([]string, error) {
 	list, errs := d.helper(ctx, 0).GetPodsForDeletion(d.Name)
 	if len(errs) > 0 {
@@ -113,7 +115,8 @@ func (d *Drainer) Pods(ctx context.Context) ([]string, error) {
 	return names, nil
 }
 
-// cordonAnnotation marks the Nodes that Cordon has cordoned. After an interruption, it tells them from those that the user has cordoned.
+// cordonAnnotation marks the Nodes that Cordon has cordoned. After an interruption, it tells them from those that the
+// user has cordoned.
 const cordonAnnotation = "kubectl-ha.io/cordoned"
 
 // Cordon marks the Node as unschedulable. If the Node doesn't exist, that's not an error.

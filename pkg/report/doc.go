@@ -1,6 +1,7 @@
 // Package report shows the progress of a command's steps: as a live tree on a terminal, as plain lines, or as JSON.
 //
-// With JSON, each line is an object with these fields. Empty fields are left out. docs/reference/progress.md has the details.
+// With JSON, each line is an object with these fields. Empty fields are left out. docs/reference/progress.md has the
+// details.
 //
 //	time     RFC 3339, with fractions of a second
 //	event    "step-started", "step-skipped", "step-done", "step-failed", "step-undone", "host", "host-done", "progress",

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// plainView writes a line for each event, with the time since the start. It's for logs and pipes. It leaves out skipped steps.
+// plainView writes a line for each event, with the time since the start. It's for logs and pipes. It leaves out skipped
+// steps.
 type plainView struct {
 	out   io.Writer
 	start time.Time

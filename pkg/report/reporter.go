@@ -132,8 +132,8 @@ func (r *Reporter) Warn(text string) { r.send(event{Kind: warning, Text: text}) 
 // Info shows a message.
 func (r *Reporter) Info(text string) { r.send(event{Kind: info, Text: text}) }
 
-// Prompt calls ask, which can write a question to the terminal and read the answer, and returns its error. Events that happen
-// during that time appear after it. Only one prompt is active at a time.
+// Prompt calls ask, which can write a question to the terminal and read the answer, and returns its error. Events that
+// happen during that time appear after it. Only one prompt is active at a time.
 func (r *Reporter) Prompt(ask func() error) error {
 	r.asking.Lock()
 	defer r.asking.Unlock()
@@ -154,7 +154,8 @@ func (r *Reporter) Close() error {
 	return r.done
 }
 
-// Host returns the line for a host below the current step. It also works for other things that a step processes in parallel.
+// Host returns the line for a host below the current step. It also works for other things that a step processes in
+// parallel.
 func (r *Reporter) Host(name string) *HostLine { return &HostLine{reporter: r, name: name} }
 
 // HostLine shows the progress on one host.

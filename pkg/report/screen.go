@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Screen shows a text that changes. On a terminal, it updates the text in place. Otherwise, it writes each version below the last
-// one.
+// Screen shows a text that changes. On a terminal, it updates the text in place. Otherwise, it writes each version
+// below the last one.
 type Screen struct {
 	out      io.Writer
 	size     func() (columns, rows int)
@@ -25,8 +25,8 @@ func NewScreen(out io.Writer) *Screen {
 	}
 }
 
-// Show replaces the text. On a terminal, it truncates text that doesn't fit, because lines that have scrolled away can't be
-// replaced.
+// Show replaces the text. On a terminal, it truncates text that doesn't fit, because lines that have scrolled away
+// can't be replaced.
 func (s *Screen) Show(text string) {
 	if !s.terminal {
 		if s.shown {

@@ -10,9 +10,9 @@ import (
 	"unicode/utf8"
 )
 
-// treeView shows a live tree at the bottom of a terminal: the current step, with a line for each host. Finished steps remain
-// above it, with one line each. After each write, the cursor is visible and below the tree. So the terminal stays usable, however
-// the process ends.
+// treeView shows a live tree at the bottom of a terminal: the current step, with a line for each host. Finished steps
+// remain above it, with one line each. After each write, the cursor is visible and below the tree. So the terminal
+// stays usable, however the process ends.
 type treeView struct {
 	out     io.Writer
 	options Options
@@ -133,8 +133,8 @@ func (v *treeView) erase(b *strings.Builder, columns, rows int) {
 	v.drawn = v.drawn[:0]
 }
 
-// erasing returns the codes that remove lines of these lengths above the cursor. If the terminal has become narrower, the lines
-// are wrapped. Lines that have scrolled away can't be removed.
+// erasing returns the codes that remove lines of these lengths above the cursor. If the terminal has become narrower,
+// the lines are wrapped. Lines that have scrolled away can't be removed.
 func erasing(lengths []int, columns, rows int) string {
 	up := 0
 	for _, length := range lengths {
@@ -223,8 +223,8 @@ func (v *treeView) resume() {
 	v.draw(pending...)
 }
 
-// close removes the tree. The finished lines remain. The caller must not hold the Reporter's lock, because animate needs it to
-// end.
+// close removes the tree. The finished lines remain. The caller must not hold the Reporter's lock, because animate
+// needs it to end.
 func (v *treeView) close() error {
 	close(v.stop)
 	v.stopped.Wait()

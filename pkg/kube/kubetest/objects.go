@@ -11,7 +11,8 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 )
 
-// New returns fake clients for an API with these objects. It knows k0s's own kinds. Their objects have to be unstructured.
+// New returns fake clients for an API with these objects. It knows k0s's own kinds. Their objects have to be
+// unstructured.
 func New(objects ...runtime.Object) (*fake.Clientset, *dynamicfake.FakeDynamicClient) {
 	var typed, custom []runtime.Object
 	for _, o := range objects {

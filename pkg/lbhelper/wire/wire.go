@@ -1,6 +1,7 @@
-// Package wire defines the protocol between the syncer and the helper on the HAProxy host. The syncer starts the helper over SSH for each
-// request. The helper reads the request from its standard input and writes a response to its standard output, both in JSON. The syncer
-// can't send configuration syntax, ports, paths or settings. Those are in the host's policy.
+// Package wire defines the protocol between the syncer and the helper on the HAProxy host. The syncer starts the helper
+// over SSH for each request. The helper reads the request from its standard input and writes a response to its standard
+// output, both in JSON. The syncer can't send configuration syntax, ports, paths or settings. Those are in the host's
+// policy.
 package wire
 
 import (
@@ -62,7 +63,8 @@ type Report struct {
 	Running bool `json:"running"`
 	// Process is the running process, or nil if none has loaded the managed block.
 	Process *Process `json:"process,omitempty"`
-	// VirtualAddress moves between the load balancers. It's invalid if there's none. HasAddress says that this host has it.
+	// VirtualAddress moves between the load balancers. It's invalid if there's none. HasAddress says that this host has
+	// it.
 	VirtualAddress netip.Addr `json:"virtualAddress,omitzero"`
 	HasAddress     bool       `json:"hasAddress,omitempty"`
 	// CertificateExpiry is when the client certificate of the health checks expires. It's zero if there's none.
@@ -139,8 +141,8 @@ func KindOf(err error) Kind {
 	return ""
 }
 
-// ReadRequest reads a request, and checks everything that doesn't depend on the policy. It must be a single JSON object without unknown
-// fields.
+// ReadRequest reads a request, and checks everything that doesn't depend on the policy. It must be a single JSON object
+// without unknown fields.
 func ReadRequest(r io.Reader) (*Request, error) {
 	text, err := io.ReadAll(io.LimitReader(r, maxRequest+1))
 	if err != nil {
@@ -153,7 +155,8 @@ func ReadRequest(r io.Reader) (*Request, error) {
 	decoder.DisallowUnknownFields()
 	request := &Request{}
 	if err := decoder.Decode(request); err != nil {
-		return nil, fmt.Errorf("%w: if the syncer and its helper have different versions, run kubectl ha-init to update both", err)
+		return nil, fmt.Errorf("%w: if the syncer and its helper have different versions, "+
+			"run kubectl ha-init to update both", err)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("unexpected data after the JSON object")
@@ -171,8 +174,8 @@ func (a *Apply) validate() error {
 	var errs []error
 	for _, s := range a.Servers {
 		if len(s.Name) > maxName || !haproxy.ValidName(s.Name) {
-			errs = append(errs, fmt.Errorf("server %q: the name can only have letters, digits and .:-_, and up to %d characters",
-				s.Name, maxName))
+			errs = append(errs, fmt.Errorf("server %q: the name can only have letters, digits and .:-_, "+
+				"and up to %d characters", s.Name, maxName))
 		}
 		if !s.Address.IsValid() || s.Address.Zone() != "" || s.Address.Is4In6() {
 			errs = append(errs, fmt.Errorf("server %q: %q isn't a valid address", s.Name, s.Address))

@@ -15,7 +15,8 @@ func (c *Confirmer) Attend(connector *host.Connector, pause func(prompt func() e
 		return
 	}
 	connector.Confirm = func(ctx context.Context, key host.UnknownKey) (yes bool, err error) {
-		question := fmt.Sprintf("The host key of %s is unknown: %s %s. Trust it?", key.Host, key.KeyType, key.Fingerprint)
+		question := fmt.Sprintf("The host key of %s is unknown: %s %s. Trust it?",
+			key.Host, key.KeyType, key.Fingerprint)
 		err = pause(func() (err error) {
 			yes, err = c.Ask(ctx, question)
 			return err

@@ -16,8 +16,8 @@ type Confirmer struct {
 	Yes      bool      // --yes: skip all questions
 }
 
-// Confirm asks a yes-or-no question, and returns an error if the answer is no. Without a terminal, it fails, and fix says
-// which flag answers the question in advance.
+// Confirm asks a yes-or-no question, and returns an error if the answer is no. Without a terminal, it fails, and fix
+// says which flag answers the question in advance.
 func (c *Confirmer) Confirm(ctx context.Context, question, fix string) error {
 	if c.Yes {
 		return nil
@@ -35,8 +35,8 @@ func (c *Confirmer) Confirm(ctx context.Context, question, fix string) error {
 	return nil
 }
 
-// ConfirmName asks the user to type a name, even with --yes. It returns an error if the answer is different. Without a terminal, it fails, and
-// fix says which flag answers the question in advance.
+// ConfirmName asks the user to type a name, even with --yes. It returns an error if the answer is different. Without a
+// terminal, it fails, and fix says which flag answers the question in advance.
 func (c *Confirmer) ConfirmName(ctx context.Context, question, name, fix string) error {
 	if !c.Terminal {
 		return Refuse("can't ask whether %s is powered off without a terminal: %s", name, fix)

@@ -10,8 +10,8 @@ import (
 	"syscall"
 )
 
-// Holder describes who runs a command, for example "anna@laptop, boot 0f3a…, process 4711: kubectl ha-join". It's shown to
-// people who have to wait for a lock, and Abandoned parses it.
+// Holder describes who runs a command, for example "anna@laptop, boot 0f3a…, process 4711: kubectl ha-join". It's shown
+// to people who have to wait for a lock, and Abandoned parses it.
 func Holder(command string) string {
 	name := "unknown"
 	if u, err := user.Current(); err == nil {
@@ -20,8 +20,8 @@ func Holder(command string) string {
 	return name + "@" + thisMachine() + ", process " + strconv.Itoa(os.Getpid()) + ": " + command
 }
 
-// thisMachine identifies this machine until its next boot. The hostname isn't enough, because several machines can have the
-// same one.
+// thisMachine identifies this machine until its next boot. The hostname isn't enough, because several machines can have
+// the same one.
 func thisMachine() string {
 	name, err := os.Hostname()
 	if err != nil {
@@ -34,8 +34,8 @@ func thisMachine() string {
 	return fmt.Sprintf("%s, boot %s", name, strings.TrimSpace(string(boot)))
 }
 
-// Abandoned reports whether a lock's holder was a process on this machine that no longer runs. It returns false if it can't
-// know: for processes on other machines, and on systems without a boot ID.
+// Abandoned reports whether a lock's holder was a process on this machine that no longer runs. It returns false if it
+// can't know: for processes on other machines, and on systems without a boot ID.
 func Abandoned(holder string) bool {
 	_, rest, _ := strings.Cut(holder, "@")
 	rest, sameMachine := strings.CutPrefix(rest, thisMachine()+", process ")

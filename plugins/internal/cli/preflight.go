@@ -10,7 +10,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 )
 
-// Preflight returns an error that lists the problems that a command found before its first change. If there are none, it returns nil.
+// Preflight returns an error that lists the problems that a command found before its first change. If there are none,
+// it returns nil.
 func Preflight(problems []error) error {
 	if len(problems) == 0 {
 		return nil
@@ -35,13 +36,14 @@ func (e preflightError) Error() string {
 	for i, problem := range e {
 		lines[i] = "  - " + strings.ReplaceAll(problem.Error(), "\n", "\n    ")
 	}
-	return fmt.Sprintf("preflight found %s; nothing was changed:\n%s", Count(len(e), "problem"), strings.Join(lines, "\n"))
+	return fmt.Sprintf("preflight found %s; nothing was changed:\n%s",
+		Count(len(e), "problem"), strings.Join(lines, "\n"))
 }
 
 func (e preflightError) Unwrap() []error { return e }
 
-// Diff returns the diff of a cluster file or a k0s.yaml without secrets. If it can't show the changes without secrets, it returns a
-// line that says so.
+// Diff returns the diff of a cluster file or a k0s.yaml without secrets. If it can't show the changes without secrets,
+// it returns a line that says so.
 func Diff(path string, before, after []byte) []string {
 	if bytes.Equal(before, after) {
 		return nil

@@ -1,5 +1,5 @@
-// Package completion provides shell completion for the commands. It runs while the user types, so it never prompts, never
-// connects to a host over SSH, and returns nothing if the API takes too long.
+// Package completion provides shell completion for the commands. It runs while the user types, so it never prompts,
+// never connects to a host over SSH, and returns nothing if the API takes too long.
 package completion
 
 import (
@@ -56,7 +56,8 @@ func Flags(command *cobra.Command) {
 // takesFile reports whether a flag's value is a local file. The shell completes those itself.
 func takesFile(flag string) bool {
 	return slices.Contains([]string{
-		"filename", "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "k0s-binary", "snapshot", "output-file", "from-backup",
+		"filename", "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "k0s-binary", "snapshot", "output-file",
+		"from-backup",
 	}, flag)
 }
 
@@ -89,8 +90,8 @@ func Hosts(command *cobra.Command) *cobra.Command {
 	return command
 }
 
-// complete turns a source into a completion function for cobra. accepts reports whether another argument may follow. The shell
-// never suggests files.
+// complete turns a source into a completion function for cobra. accepts reports whether another argument may follow.
+// The shell never suggests files.
 func complete(find source, accepts func(args []string) bool) cobra.CompletionFunc {
 	return func(command *cobra.Command, args []string, prefix string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		if !accepts(args) {
@@ -106,8 +107,8 @@ func complete(find source, accepts func(args []string) bool) cobra.CompletionFun
 	}
 }
 
-// matching returns the candidates that start with prefix, sorted, without duplicates and without words that are already on
-// the command line.
+// matching returns the candidates that start with prefix, sorted, without duplicates and without words that are already
+// on the command line.
 func matching(candidates []candidate, args []string, prefix string) []cobra.Completion {
 	var words []cobra.Completion
 	var seen []string

@@ -147,8 +147,8 @@ func TestCompletionStopsWhenItsContextEnds(t *testing.T) {
 	}
 }
 
-// completed requests suggestions like kubectl does, from a command with three subcommands. It returns the words and cobra's
-// directive.
+// completed requests suggestions like kubectl does, from a command with three subcommands. It returns the words and
+// cobra's directive.
 func completed(t *testing.T, ctx context.Context, args []string) (words []string, directive string) { //nolint:revive // t first
 	t.Helper()
 	command := &cobra.Command{Use: "plugin"}

@@ -50,7 +50,8 @@ func users(_ context.Context, f flags) []candidate {
 	return f.fromKubeconfig(func(config api.Config) []string { return slices.Collect(maps.Keys(config.AuthInfos)) })
 }
 
-// fromKubeconfig returns names from the user's kubeconfig. They don't depend on what --context, --cluster and --user select.
+// fromKubeconfig returns names from the user's kubeconfig. They don't depend on what --context, --cluster and --user
+// select.
 func (f flags) fromKubeconfig(names func(api.Config) []string) []candidate {
 	kubeconfig := f.value("kubeconfig")
 	all, err := (&genericclioptions.ConfigFlags{KubeConfig: &kubeconfig}).ToRawKubeConfigLoader().RawConfig()
@@ -65,7 +66,8 @@ func controllers(ctx context.Context, f flags) []candidate {
 	return append(f.etcdMembers(ctx), hosts(ctx, f)...)
 }
 
-// members suggests the names of EtcdMember objects and the hostnames in the cluster file. etcd members have the same names.
+// members suggests the names of EtcdMember objects and the hostnames in the cluster file. etcd members have the same
+// names.
 func members(ctx context.Context, f flags) []candidate {
 	found := f.etcdMembers(ctx)
 	for _, h := range f.controllers() {
@@ -74,8 +76,8 @@ func members(ctx context.Context, f flags) []candidate {
 	return found
 }
 
-// etcdMembers returns the names of the EtcdMember objects. With a cluster file, it only asks the API if a flag selects the
-// kubeconfig, because the user's current context may be another cluster.
+// etcdMembers returns the names of the EtcdMember objects. With a cluster file, it only asks the API if a flag selects
+// the kubeconfig, because the user's current context may be another cluster.
 func (f flags) etcdMembers(ctx context.Context) []candidate {
 	if f.value("filename") != "" && !f.namesKubeconfig() {
 		return nil

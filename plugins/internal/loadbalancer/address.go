@@ -20,8 +20,8 @@ import (
 
 const keepalivedPackage = "keepalived"
 
-// VirtualAddress returns the address of the control plane if it moves between the load balancers. It's invalid if the address belongs to
-// one of them, or if it's outside their networks. In the latter case, NAT may forward it to them.
+// VirtualAddress returns the address of the control plane if it moves between the load balancers. It's invalid if the
+// address belongs to one of them, or if it's outside their networks. In the latter case, NAT may forward it to them.
 func (lb *LoadBalancer) VirtualAddress() netip.Addr {
 	address, err := netip.ParseAddr(lb.Config.Address)
 	if err != nil || len(lb.Config.Hosts) < 2 || lb.Config.HasHost(lb.Config.Address) {
@@ -76,7 +76,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 		}
 		own, _ := netip.ParseAddr(h.Entry.Address()) // it may be a hostname
 		hosts = append(hosts, keepalived.Router{
-			Name: h.Conn.Name(), Address: own, Interfaces: h.Facts.Interfaces, Included: included, Others: []byte(others),
+			Name: h.Conn.Name(), Address: own, Interfaces: h.Facts.Interfaces, Included: included,
+			Others: []byte(others),
 		})
 	}
 	instances, err := keepalived.Plan(address, hosts)
@@ -89,7 +90,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 	return plan, "", nil
 }
 
-// checkVirtualAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to assign it, assigned is false.
+// checkVirtualAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to
+// assign it, assigned is false.
 func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool, problems []error) {
 	plan, reason, err := lb.planAddress(ctx)
 	if err != nil || reason != "" {
@@ -113,8 +115,8 @@ func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool,
 	return true, problems
 }
 
-// checkUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask for its hardware
-// address.
+// checkUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask
+// for its hardware address.
 func checkUnused(ctx context.Context, from machine.Conn, address netip.Addr, port int) error {
 	// Forget an old answer.
 	if _, err := from.Output(ctx, shell.Format("ip neigh flush to %s", address), nil); err != nil {
@@ -188,9 +190,9 @@ func (lb *LoadBalancer) assignAddress(ctx context.Context) error {
 	return lb.awaitHolder(ctx, lb.Config.Address)
 }
 
-// testVRRP checks that new hosts receive the VRRP packets of the others, before it's too late: if they don't, each of them would assign
-// the address to itself. In the test, new hosts only assign a loopback address. The others already have to send them packets. If the test
-// fails, testVRRP restores all hosts.
+// testVRRP checks that new hosts receive the VRRP packets of the others, before it's too late: if they don't, each of
+// them would assign the address to itself. In the test, new hosts only assign a loopback address. The others already
+// have to send them packets. If the test fails, testVRRP restores all hosts.
 func (lb *LoadBalancer) testVRRP(ctx context.Context, plan []assignment) error {
 	err := lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		a := plan[slices.IndexFunc(plan, func(a assignment) bool { return a.host == h })]
@@ -226,7 +228,8 @@ func (h *HAProxyMachine) configureKeepalived(ctx context.Context, text []byte) e
 	return h.Conn.Script(ctx, keepalived.Apply())
 }
 
-// A host takes over after 0.6 s without VRRP packets. So if one host has had the address for settleTime, the others receive its packets.
+// A host takes over after 0.6 s without VRRP packets. So if one host has had the address for settleTime, the others
+// receive its packets.
 const (
 	settleTime    = 2 * time.Second
 	assignTimeout = 20 * time.Second
@@ -246,8 +249,8 @@ func (lb *LoadBalancer) awaitHolder(ctx context.Context, address string) error {
 			return errors.New("none has it: run `journalctl -u keepalived` on the load balancers")
 		case len(holders) > 1:
 			since = time.Time{}
-			return fmt.Errorf("%s don't receive each other's VRRP packets: allow IP protocol 112 between them, or use a network that "+
-				"doesn't drop it", strings.Join(holders, " and "))
+			return fmt.Errorf("%s don't receive each other's VRRP packets: allow IP protocol 112 between them, "+
+				"or use a network that doesn't drop it", strings.Join(holders, " and "))
 		case since.IsZero() || last != holders[0]:
 			since, last = time.Now(), holders[0]
 		}

@@ -79,7 +79,8 @@ func TestDryRunShowsKeepalivedsConfigurationWithoutThePassword(t *testing.T) {
 	}
 }
 
-// TestVRRPIsTestedFirst checks that new hosts don't get the virtual address before VRRP was tested, and that a failed test leaves nothing.
+// TestVRRPIsTestedFirst checks that new hosts don't get the virtual address before VRRP was tested, and that a failed
+// test leaves nothing.
 func TestVRRPIsTestedFirst(t *testing.T) {
 	w := twoBalancers(t, "10.10.4.100")
 	for _, address := range []string{"10.10.4.10", "10.10.4.11"} {

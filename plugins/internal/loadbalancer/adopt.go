@@ -13,7 +13,9 @@ import (
 )
 
 // adopt finds the sections that the managed block replaces, and warns about tools that would restore them.
-func (lb *LoadBalancer) adopt(ctx context.Context, h *HAProxyMachine, current *haproxy.Current, controllers []netip.Addr) (*haproxy.Adoption, error) {
+func (lb *LoadBalancer) adopt(
+	ctx context.Context, h *HAProxyMachine, current *haproxy.Current, controllers []netip.Addr,
+) (*haproxy.Adoption, error) {
 	cluster := haproxy.Cluster{Ports: haproxy.Ports(lb.Config.Ports), Addresses: lb.clientAddresses(ctx, h)}
 	servers, err := current.UserServers(cluster.Ports)
 	if err != nil {
@@ -50,7 +52,8 @@ func (lb *LoadBalancer) adopt(ctx context.Context, h *HAProxyMachine, current *h
 
 // clientAddresses returns the host's addresses that clients, workers and controllers connect to.
 func (lb *LoadBalancer) clientAddresses(ctx context.Context, h *HAProxyMachine) []netip.Addr {
-	addresses, _ := machine.Resolve(ctx, h.Conn, lb.Config.Address) // another check reports a name that can't be resolved
+	// Another check reports a name that can't be resolved.
+	addresses, _ := machine.Resolve(ctx, h.Conn, lb.Config.Address)
 	addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool {
 		return !slices.Contains(h.Facts.Addresses, a) && a != lb.VirtualAddress()
 	})
@@ -65,7 +68,8 @@ func (lb *LoadBalancer) clientAddresses(ctx context.Context, h *HAProxyMachine) 
 func (h *HAProxyMachine) reaches(ctx context.Context, server string, controllers []netip.Addr) bool {
 	name, _, _ := net.SplitHostPort(server)
 	addresses, _ := machine.Resolve(ctx, h.Conn, name) // if this fails, HAProxy can't reach the server either
-	// Some addresses exist on several hosts, such as Docker's 172.17.0.1. If this host has one, HAProxy reaches this host.
+	// Some addresses exist on several hosts, such as Docker's 172.17.0.1. If this host has one, HAProxy reaches this
+	// host.
 	isLocal := func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(h.Facts.Addresses, a) }
 	if slices.ContainsFunc(addresses, isLocal) {
 		own, _ := netip.ParseAddr(h.Entry.Address())

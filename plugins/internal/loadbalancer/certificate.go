@@ -16,8 +16,8 @@ import (
 // renewBefore is the remaining validity below which a certificate is replaced.
 const renewBefore = 30 * 24 * time.Hour
 
-// findCertificate checks whether HAProxy has a valid client certificate from the cluster with this CA for its health checks, and
-// whether it expires soon.
+// findCertificate checks whether HAProxy has a valid client certificate from the cluster with this CA for its health
+// checks, and whether it expires soon.
 func (h *HAProxyMachine) findCertificate(ctx context.Context, ca string) error {
 	client, err := h.Conn.ReadFile(ctx, haproxy.DefaultClientFile)
 	if err != nil {
@@ -35,11 +35,12 @@ func (h *HAProxyMachine) findCertificate(ctx context.Context, ca string) error {
 	return nil
 }
 
-// Issuer creates a client certificate for HAProxy's health checks. It returns the certificate with its key, and the CA that signed it.
+// Issuer creates a client certificate for HAProxy's health checks. It returns the certificate with its key, and the CA
+// that signed it.
 type Issuer func(ctx context.Context) (ca, client []byte, err error)
 
-// IssueCertificate issues the client certificate that HAProxy needs to request /readyz from API servers, and makes its health checks
-// use it. The servers are those that HAProxy has at this point.
+// IssueCertificate issues the client certificate that HAProxy needs to request /readyz from API servers, and makes its
+// health checks use it. The servers are those that HAProxy has at this point.
 func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Servers) step.Step {
 	return lb.onHosts(step.Step{
 		ID:    "issue-certificate",
@@ -59,8 +60,8 @@ func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Serv
 				if !h.needsCertificate() {
 					continue
 				}
-				lines = append(lines, fmt.Sprintf("%s: write a client certificate for %s to %s, then reload HAProxy", h.Conn.Name(),
-					haproxy.ClientUser, haproxy.DefaultClientFile))
+				lines = append(lines, fmt.Sprintf("%s: write a client certificate for %s to %s, then reload HAProxy",
+					h.Conn.Name(), haproxy.ClientUser, haproxy.DefaultClientFile))
 			}
 			return lines, nil
 		},
@@ -75,8 +76,8 @@ func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Serv
 
 func (h *HAProxyMachine) needsCertificate() bool { return !h.certified || h.renew }
 
-// certify issues a client certificate for every HAProxy that needs one. The certificate only grants what every authenticated user can
-// do, such as reading /readyz.
+// certify issues a client certificate for every HAProxy that needs one. The certificate only grants what every
+// authenticated user can do, such as reading /readyz.
 func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
 	if !slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate) {
 		return nil

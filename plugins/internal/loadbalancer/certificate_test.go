@@ -29,7 +29,8 @@ func issue(t *testing.T) Issuer {
 	}
 }
 
-// A previous cluster may have left a certificate behind. If only one of the two files is replaced, they must not count as valid.
+// A previous cluster may have left a certificate behind. If only one of the two files is replaced, they must not count
+// as valid.
 func TestPartlyWrittenCertificateIsInvalid(t *testing.T) {
 	for _, cutOff := range []string{"ca.crt", "client.pem"} {
 		w := machinetest.New(t, machinetest.ClusterFile)
@@ -48,8 +49,8 @@ func TestPartlyWrittenCertificateIsInvalid(t *testing.T) {
 	}
 }
 
-// HAProxy uses the old certificate until it's reloaded. If kubectl-ha is killed before that, the new certificate on the disk is
-// already valid. So a mark has to tell the next run to reload HAProxy.
+// HAProxy uses the old certificate until it's reloaded. If kubectl-ha is killed before that, the new certificate on the
+// disk is already valid. So a mark has to tell the next run to reload HAProxy.
 func TestInterruptedRenewalStillReloadsHAProxy(t *testing.T) {
 	for name, days := range map[string]int{"expires soon": 29, "expired": -1} {
 		t.Run(name, func(t *testing.T) {

@@ -11,9 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Check returns an error for each host on which HAProxy can't be installed, or whose configuration can't take the managed block. ca is
-// the fingerprint of the cluster's CA, or empty if there's no cluster yet. controllers are all addresses of the controllers. servers is
-// nil if they aren't known, because hosts are unreachable. Check also finds certificates and existing sections, which later steps need.
+// Check returns an error for each host on which HAProxy can't be installed, or whose configuration can't take the
+// managed block. ca is the fingerprint of the cluster's CA, or empty if there's no cluster yet. controllers are all
+// addresses of the controllers. servers is nil if they aren't known, because hosts are unreachable. Check also finds
+// certificates and existing sections, which later steps need.
 func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []netip.Addr, servers Servers) []error {
 	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		var errs []error
@@ -51,7 +52,8 @@ func (h *HAProxyMachine) checkPackage(ctx context.Context, name string) error {
 	return err
 }
 
-// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha-init configures it.
+// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha-init
+// configures it.
 func (lb *LoadBalancer) CheckConfigured() []error {
 	var problems []error
 	for _, h := range lb.Hosts {
@@ -64,19 +66,20 @@ func (lb *LoadBalancer) CheckConfigured() []error {
 			}
 		}
 		if !found {
-			problems = append(problems, fmt.Errorf("%s: its HAProxy isn't configured for this control plane: run `kubectl "+
-				"ha-init -f FILE` first", h.Conn.Name()))
+			problems = append(problems, fmt.Errorf("%s: its HAProxy isn't configured for this control plane: "+
+				"run `kubectl ha-init -f FILE` first", h.Conn.Name()))
 		}
 	}
 	return problems
 }
 
-// CheckRunning returns an error for each HAProxy that isn't running, that has no sections that kubectl-ha manages, or that can't have
-// these servers. ca is the fingerprint of the cluster's CA.
+// CheckRunning returns an error for each HAProxy that isn't running, that has no sections that kubectl-ha manages, or
+// that can't have these servers. ca is the fingerprint of the cluster's CA.
 func (lb *LoadBalancer) CheckRunning(ctx context.Context, ca string, servers Servers) []error {
 	var problems []error
 	for _, problem := range lb.Problems() {
-		problems = append(problems, fmt.Errorf("%w: bring the load balancer back, or remove it from the cluster file", problem))
+		problems = append(problems, fmt.Errorf("%w: bring the load balancer back, or remove it from the cluster file",
+			problem))
 	}
 	return append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if err := h.findCertificate(ctx, ca); err != nil {
@@ -87,20 +90,22 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, ca string, servers Ser
 		case err != nil:
 			return err
 		case !current.HasBlock:
-			return fmt.Errorf("%s has no section that kubectl-ha manages: run `kubectl ha-init -f FILE`, which takes over "+
-				"existing sections", current.Path)
+			return fmt.Errorf("%s has no section that kubectl-ha manages: run `kubectl ha-init -f FILE`, "+
+				"which takes over existing sections", current.Path)
 		case current.Runtime == nil:
-			return errors.New("HAProxy isn't running, or doesn't use its configuration file: run `kubectl ha-init -f FILE` to " +
-				"repair it")
+			return errors.New("HAProxy isn't running, or doesn't use its configuration file: " +
+				"run `kubectl ha-init -f FILE` to repair it")
 		}
 		_, err = h.planFrom(current, servers)
 		return err
 	}))...)
 }
 
-// ConfirmAdoption shows how existing HAProxy sections would change. Unless adopt is set, it then asks whether kubectl-ha may manage
-// them, and returns an error if the user declines.
-func (lb *LoadBalancer) ConfirmAdoption(ctx context.Context, confirmer *cli.Confirmer, adopt bool, servers Servers) error {
+// ConfirmAdoption shows how existing HAProxy sections would change. Unless adopt is set, it then asks whether
+// kubectl-ha may manage them, and returns an error if the user declines.
+func (lb *LoadBalancer) ConfirmAdoption(
+	ctx context.Context, confirmer *cli.Confirmer, adopt bool, servers Servers,
+) error {
 	for _, h := range lb.Hosts {
 		if h.adoption == nil || !h.adoption.Found() {
 			continue
@@ -110,9 +115,8 @@ func (lb *LoadBalancer) ConfirmAdoption(ctx context.Context, confirmer *cli.Conf
 			return err
 		}
 		err = lb.Report.Prompt(func() error {
-			fmt.Fprintf(confirmer.Out, "%s already has HAProxy sections for the control plane's ports. They would change like "+
-				"this:\n%s",
-				h.Conn.Name(), plan.Diff())
+			fmt.Fprintf(confirmer.Out, "%s already has HAProxy sections for the control plane's ports. "+
+				"They would change like this:\n%s", h.Conn.Name(), plan.Diff())
 			for _, lost := range h.adoption.Lost {
 				fmt.Fprintf(confirmer.Out, "removed: %s\n", lost)
 			}

@@ -11,9 +11,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// Servers returns the backend servers that HAProxy should have. Steps call it each time they need it, because earlier steps change the
-// result. If complete is false, the control plane is down and may have members that aren't in the list. HAProxy then keeps all enabled
-// servers.
+// Servers returns the backend servers that HAProxy should have. Steps call it each time they need it, because earlier
+// steps change the result. If complete is false, the control plane is down and may have members that aren't in the
+// list. HAProxy then keeps all enabled servers.
 type Servers func() (servers []haproxy.BackendServer, complete bool)
 
 // With returns the servers, followed by more.
@@ -24,8 +24,8 @@ func With(servers Servers, more ...haproxy.BackendServer) Servers {
 	}
 }
 
-// Configure sets the backend servers of every HAProxy. The function before returns the servers that earlier steps configure, or is nil if
-// none does. It only matters in a dry run.
+// Configure sets the backend servers of every HAProxy. The function before returns the servers that earlier steps
+// configure, or is nil if none does. It only matters in a dry run.
 func Configure(id, title string, lb *LoadBalancer, servers, before Servers) step.Step {
 	return lb.onHosts(step.Step{
 		ID:    id,
@@ -49,9 +49,11 @@ func Configure(id, title string, lb *LoadBalancer, servers, before Servers) step
 	})
 }
 
-// plan compares the current configuration of one HAProxy with the desired one. If certified is set, the desired one uses the client
-// certificate.
-func (lb *LoadBalancer) plan(ctx context.Context, h *HAProxyMachine, servers Servers, certified bool) (*haproxy.Balancer, *haproxy.Plan, error) {
+// plan compares the current configuration of one HAProxy with the desired one. If certified is set, the desired one
+// uses the client certificate.
+func (lb *LoadBalancer) plan(
+	ctx context.Context, h *HAProxyMachine, servers Servers, certified bool,
+) (*haproxy.Balancer, *haproxy.Plan, error) {
 	client := lb.client(h, certified)
 	current, err := client.Current(ctx)
 	if err != nil {
@@ -134,8 +136,8 @@ func (lb *LoadBalancer) detailAfter(ctx context.Context, servers, before Servers
 	for _, h := range lb.Hosts {
 		for _, s := range list {
 			if s.Active && !slices.Contains(earlier, s) {
-				lines = append(lines, fmt.Sprintf("%s: send traffic to %s (%s) once its health check passes", h.Conn.Name(), s.Name,
-					s.Address))
+				lines = append(lines, fmt.Sprintf("%s: send traffic to %s (%s) once its health check passes",
+					h.Conn.Name(), s.Name, s.Address))
 			}
 		}
 		_, plan, err := lb.plan(ctx, h, servers, true)

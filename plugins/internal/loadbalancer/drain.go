@@ -40,8 +40,11 @@ func (lb *LoadBalancer) inState(
 	return client, found, nil
 }
 
-// skipUnless returns a Skip function. The reason applies if no HAProxy has a server for the target in one of the states.
-func (lb *LoadBalancer) skipUnless(t Target, reason string, states ...haproxy.AdminState) func(context.Context) (string, error) {
+// skipUnless returns a Skip function. The reason applies if no HAProxy has a server for the target in one of the
+// states.
+func (lb *LoadBalancer) skipUnless(
+	t Target, reason string, states ...haproxy.AdminState,
+) func(context.Context) (string, error) {
 	return func(ctx context.Context) (string, error) {
 		found, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
 			_, servers, err := lb.inState(ctx, h, t, states...)
@@ -109,7 +112,9 @@ func (lb *LoadBalancer) undrain(ctx context.Context, h *HAProxyMachine, t Target
 }
 
 // drain drains the servers, and checks that none of the target's servers is still ready.
-func (lb *LoadBalancer) drain(ctx context.Context, h *HAProxyMachine, t Target, client *haproxy.Balancer, servers []haproxy.BackendServer) error {
+func (lb *LoadBalancer) drain(
+	ctx context.Context, h *HAProxyMachine, t Target, client *haproxy.Balancer, servers []haproxy.BackendServer,
+) error {
 	for _, server := range servers {
 		if err := client.SetServerState(ctx, server, haproxy.Drain); err != nil {
 			var last *haproxy.LastServerError
@@ -134,16 +139,16 @@ func (t Target) stillConnecting() error {
 	return fmt.Errorf("HAProxy still sends new connections to %s: rerun the command", t.Name)
 }
 
-// quietTime is how long a controller must have received no new connections before k0s is stopped there. When an API server shuts
-// down, it finishes its requests, but drops connections without a request. So clients that are still in the TLS handshake would
-// get an error.
+// quietTime is how long a controller must have received no new connections before k0s is stopped there. When an API
+// server shuts down, it finishes its requests, but drops connections without a request. So clients that are still in
+// the TLS handshake would get an error.
 const quietTime = 3 * time.Second
 
 // quietTimeout limits how long AwaitQuiet waits.
 const quietTimeout = 15 * time.Second
 
-// AwaitQuiet waits until clients have finished connecting to a drained controller. If a failed load balancer has returned in the meantime,
-// it still sends clients there, and the error is a cli.RefusedError.
+// AwaitQuiet waits until clients have finished connecting to a drained controller. If a failed load balancer has
+// returned in the meantime, it still sends clients there, and the error is a cli.RefusedError.
 func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 	return lb.onHosts(step.Step{
 		ID:       "await-quiet",
@@ -167,8 +172,8 @@ func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
 				return err
 			}
 			if name := lb.Returned(ctx); name != "" {
-				return cli.Refuse("the load balancer %s serves clients again, but this run can't drain %s there: %w: run the same command again",
-					name, t.Name, host.ErrDisconnected)
+				return cli.Refuse("the load balancer %s serves clients again, but this run can't drain %s there: %w: "+
+					"run the same command again", name, t.Name, host.ErrDisconnected)
 			}
 			return nil
 		},
@@ -199,8 +204,8 @@ func (lb *LoadBalancer) quiet(ctx context.Context, h *HAProxyMachine, t Target) 
 	return true, nil
 }
 
-// AwaitDrained waits until a drained controller has no connections left, but no longer than wait. Connections that are still open then
-// aren't an error. Without HAProxy, nothing counts the connections, so it always waits that long.
+// AwaitDrained waits until a drained controller has no connections left, but no longer than wait. Connections that are
+// still open then aren't an error. Without HAProxy, nothing counts the connections, so it always waits that long.
 func (lb *LoadBalancer) AwaitDrained(ctx context.Context, t Target, wait time.Duration) error {
 	if len(lb.Hosts) == 0 {
 		select {
@@ -220,10 +225,11 @@ func (lb *LoadBalancer) AwaitDrained(ctx context.Context, t Target, wait time.Du
 	})
 }
 
-// Disconnect waits until connections to a controller end, but no longer than wait. Then it puts its servers into maintenance and closes
-// the remaining connections. Otherwise, clients of an unresponsive host would keep waiting.
+// Disconnect waits until connections to a controller end, but no longer than wait. Then it puts its servers into
+// maintenance and closes the remaining connections. Otherwise, clients of an unresponsive host would keep waiting.
 //
-// It doesn't wait on a standby. If that had the virtual address before, it still has connections that their clients can no longer close.
+// It doesn't wait on a standby. If that had the virtual address before, it still has connections that their clients can
+// no longer close.
 func Disconnect(title string, lb *LoadBalancer, t Target, wait time.Duration) step.Step {
 	return lb.onHosts(step.Step{
 		ID:     "close-connections",

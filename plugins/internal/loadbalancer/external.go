@@ -97,7 +97,8 @@ func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers
 			cp.Report.Host(c.Name).Done("receives connections")
 		}
 		if len(waiting) > 0 {
-			return fmt.Errorf("no connection reached %s: check the load balancer's ports and health checks", strings.Join(waiting, ", "))
+			return fmt.Errorf("no connection reached %s: check the load balancer's ports and health checks",
+				strings.Join(waiting, ", "))
 		}
 		return nil
 	})

@@ -36,12 +36,13 @@ func (k external) CheckPorts(ctx context.Context, hosts []*machine.Machine, runn
 			if len(closed) == 0 || len(closed) == len(needed) && !running {
 				return nil
 			}
-			return fmt.Errorf("the load balancer %s doesn't forward %s to the controllers: add the port to it, and check the firewalls "+
-				"between it and this host", lb.Address, health.PortList(closed))
+			return fmt.Errorf("the load balancer %s doesn't forward %s to the controllers: add the port to it, "+
+				"and check the firewalls between it and this host", lb.Address, health.PortList(closed))
 		}))
 }
 
-// opens reports whether the load balancer accepts a connection from a host. If served is set, a controller has to respond, too.
+// opens reports whether the load balancer accepts a connection from a host. If served is set, a controller has to
+// respond, too.
 func opens(ctx context.Context, from machine.Conn, lb *config.LoadBalancer, port int, served bool) bool {
 	to := hostPort(lb.Address, port)
 	ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
@@ -67,8 +68,8 @@ func (k external) CheckRemoval(ctx context.Context) []error {
 	}
 	servers, _ := cp.MemberServers()
 	if unforwarded := Probe(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
-		return []error{fmt.Errorf("the load balancer %s doesn't forward %s to any of the other controllers: add them to it first", lb.Address,
-			health.PortList(unforwarded))}
+		return []error{fmt.Errorf("the load balancer %s doesn't forward %s to any of the other controllers: "+
+			"add them to it first", lb.Address, health.PortList(unforwarded))}
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// TolerateFailed lets the run continue without unreachable hosts that no longer serve clients. If a host is only unreachable over SSH, the
-// run can't continue, because its HAProxy would keep sending requests to removed controllers.
+// TolerateFailed lets the run continue without unreachable hosts that no longer serve clients. If a host is only
+// unreachable over SSH, the run can't continue, because its HAProxy would keep sending requests to removed controllers.
 func (lb *LoadBalancer) TolerateFailed(ctx context.Context) {
 	_ = host.Each(ctx, withoutFailed(lb.Unreachable), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		lb.tolerate(ctx, h, h.Problem)
@@ -22,8 +22,9 @@ func (lb *LoadBalancer) TolerateFailed(ctx context.Context) {
 	})
 }
 
-// tolerate marks a host as failed, and reports whether the run can continue without it. Another host has to confirm that it no longer serves
-// clients. If the control plane's address belongs to the failed host, clients can't use the API anyway.
+// tolerate marks a host as failed, and reports whether the run can continue without it. Another host has to confirm
+// that it no longer serves clients. If the control plane's address belongs to the failed host, clients can't use the
+// API anyway.
 func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem error) bool {
 	if config.SameAddress(h.Entry.Address(), lb.Config.Address) {
 		return false
@@ -39,8 +40,8 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 			return false
 		}
 		if !h.failed.Swap(true) {
-			lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. Once it's back, run "+
-				"`kubectl ha-init -f FILE` to update it", h.At(problem)))
+			lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. "+
+				"Once it's back, run `kubectl ha-init -f FILE` to update it", h.At(problem)))
 		}
 		return true
 	}
@@ -52,8 +53,8 @@ func (lb *LoadBalancer) serves(ctx context.Context, h, from *HAProxyMachine) boo
 	return machine.CompletesHandshake(ctx, from.Conn, hostPort(h.Entry.Address(), lb.Config.Ports.KubeAPI))
 }
 
-// Returned returns the name of a failed host that serves clients again, or an empty string. If it was only frozen or disconnected, it can
-// have taken the virtual address back.
+// Returned returns the name of a failed host that serves clients again, or an empty string. If it was only frozen or
+// disconnected, it can have taken the virtual address back.
 func (lb *LoadBalancer) Returned(ctx context.Context) string {
 	working := lb.Working()
 	for _, h := range lb.failedHosts() {
@@ -77,8 +78,8 @@ func withoutFailed(hosts []*HAProxyMachine) []*HAProxyMachine {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h *HAProxyMachine) bool { return h.failed.Load() })
 }
 
-// Each calls a function for all hosts in parallel. Each error names its host, and doesn't stop the others. If a host fails during the run,
-// the run continues without it.
+// Each calls a function for all hosts in parallel. Each error names its host, and doesn't stop the others. If a host
+// fails during the run, the run continues without it.
 func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *HAProxyMachine) error) error {
 	return machine.Each(ctx, lb.Working(), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		err := f(ctx, h)

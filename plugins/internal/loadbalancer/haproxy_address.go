@@ -42,8 +42,8 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 	}
 	for _, m := range cp.Controllers {
 		if slices.Contains(found, m.Address) {
-			return []error{fmt.Errorf("the load balancer's address %s belongs to the controller %s: set it to an address of a load "+
-				"balancer host", address, m.Conn.Name())}
+			return []error{fmt.Errorf("the load balancer's address %s belongs to the controller %s: "+
+				"set it to an address of a load balancer host", address, m.Conn.Name())}
 		}
 	}
 	if slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.Facts.Firewalld }) {
@@ -51,14 +51,14 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 	}
 	// NAT may forward the address to a load balancer.
 	if err := tryAddress(ctx, cp, lb); err != nil {
-		return []error{fmt.Errorf("no load balancer host has the address %s, and connections to it don't reach one (%w): assign it "+
-			"to a load balancer host, or correct it in the cluster file", address, err)}
+		return []error{fmt.Errorf("no load balancer host has the address %s, and connections to it don't reach one "+
+			"(%w): assign it to a load balancer host, or correct it in the cluster file", address, err)}
 	}
 	return nil
 }
 
-// holds reports whether the host has one of the addresses, or whether keepalived is configured to assign it. keepalived may only
-// do that once HAProxy runs.
+// holds reports whether the host has one of the addresses, or whether keepalived is configured to assign it. keepalived
+// may only do that once HAProxy runs.
 func holds(ctx context.Context, h *HAProxyMachine, addresses []netip.Addr) (bool, error) {
 	for _, address := range addresses {
 		if slices.Contains(h.Facts.Addresses, address) {
@@ -78,9 +78,9 @@ const tryTimeout = 5 * time.Second
 // listenCommand listens on a TCP port until its standard input is closed. That also happens if the connection is lost.
 const listenCommand = "systemd-socket-activate --accept --inetd --listen=%s true & cat >/dev/null; kill $!; wait"
 
-// tryAddress connects from every controller to every port of the load balancer's address. If HAProxy doesn't listen on a port
-// yet, systemd listens there in the meantime. On hosts without systemd, that's not possible, so a refused connection counts as
-// success.
+// tryAddress connects from every controller to every port of the load balancer's address. If HAProxy doesn't listen on
+// a port yet, systemd listens there in the meantime. On hosts without systemd, that's not possible, so a refused
+// connection counts as success.
 func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *LoadBalancer) error {
 	var listening sync.WaitGroup
 	defer listening.Wait()

@@ -13,8 +13,8 @@ import (
 
 const haproxyPackage = "haproxy"
 
-// socatPackage connects to HAProxy's runtime socket if the SSH user isn't root. SSH can only forward the socket as that user, who
-// may not open it.
+// socatPackage connects to HAProxy's runtime socket if the SSH user isn't root. SSH can only forward the socket as that
+// user, who may not open it.
 const socatPackage = "socat"
 
 // installed reports whether the host has an HAProxy service, which every distribution's package includes.
@@ -58,8 +58,8 @@ func Install(lb *LoadBalancer) step.Step {
 				if len(h.missing()) > 1 {
 					noun = "packages"
 				}
-				lines = append(lines, fmt.Sprintf("%s: install the %s %s (%s)", h.Conn.Name(), noun, strings.Join(h.missing(), ", "),
-					h.Facts.PackageManager))
+				lines = append(lines, fmt.Sprintf("%s: install the %s %s (%s)", h.Conn.Name(), noun,
+					strings.Join(h.missing(), ", "), h.Facts.PackageManager))
 			}
 			return lines, nil
 		},
@@ -107,18 +107,20 @@ func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []p
 		for _, port := range ports.List() {
 			list = append(list, permission{
 				title: fmt.Sprintf("firewalld: port %d", port),
-				check: shell.Format("firewall-cmd -q --query-port=%[1]s/tcp && firewall-cmd -q --permanent --query-port=%[1]s/tcp",
-					port),
-				allow: shell.Format("firewall-cmd -q --add-port=%[1]s/tcp && firewall-cmd -q --permanent --add-port=%[1]s/tcp",
-					port),
+				check: shell.Format("firewall-cmd -q --query-port=%[1]s/tcp && "+
+					"firewall-cmd -q --permanent --query-port=%[1]s/tcp", port),
+				allow: shell.Format("firewall-cmd -q --add-port=%[1]s/tcp && "+
+					"firewall-cmd -q --permanent --add-port=%[1]s/tcp", port),
 			})
 		}
 	}
 	if facts.Firewalld && virtualAddress {
 		list = append(list, permission{
 			title: "firewalld: VRRP",
-			check: shell.Script("firewall-cmd -q --query-protocol=vrrp && firewall-cmd -q --permanent --query-protocol=vrrp"),
-			allow: shell.Script("firewall-cmd -q --add-protocol=vrrp && firewall-cmd -q --permanent --add-protocol=vrrp"),
+			check: shell.Script("firewall-cmd -q --query-protocol=vrrp && " +
+				"firewall-cmd -q --permanent --query-protocol=vrrp"),
+			allow: shell.Script("firewall-cmd -q --add-protocol=vrrp && " +
+				"firewall-cmd -q --permanent --add-protocol=vrrp"),
 		})
 	}
 	return list

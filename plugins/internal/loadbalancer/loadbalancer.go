@@ -1,5 +1,5 @@
-// Package loadbalancer works on what's in front of the controllers: HAProxy, a load balancer that the user manages, or an address that moves
-// between the controllers. Kind hides the differences.
+// Package loadbalancer works on what's in front of the controllers: HAProxy, a load balancer that the user manages, or
+// an address that moves between the controllers. Kind hides the differences.
 package loadbalancer
 
 import (
@@ -163,8 +163,8 @@ func spec(lb *config.LoadBalancer) haproxy.Spec {
 	return s.WithDefaults()
 }
 
-// client returns a client that configures HAProxy on a host. Checks of /readyz need a client certificate. Without one, HAProxy only
-// checks for a TLS handshake.
+// client returns a client that configures HAProxy on a host. Checks of /readyz need a client certificate. Without one,
+// HAProxy only checks for a TLS handshake.
 func (lb *LoadBalancer) client(h *HAProxyMachine, certified bool) *haproxy.Balancer {
 	s := lb.settings(h)
 	if s.Check == haproxy.CheckReadyz && !certified {
@@ -175,7 +175,8 @@ func (lb *LoadBalancer) client(h *HAProxyMachine, certified bool) *haproxy.Balan
 	})
 }
 
-// current returns a client for HAProxy on a host, and its current state. It returns an error if HAProxy doesn't respond.
+// current returns a client for HAProxy on a host, and its current state. It returns an error if HAProxy doesn't
+// respond.
 func (lb *LoadBalancer) current(ctx context.Context, h *HAProxyMachine) (*haproxy.Balancer, *haproxy.Current, error) {
 	client := lb.client(h, h.certified)
 	current, err := client.Current(ctx)

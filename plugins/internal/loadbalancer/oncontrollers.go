@@ -20,7 +20,8 @@ import (
 // findAddress finds out where the address leads that clients use, if it isn't the one of an HAProxy host.
 func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 	lb := cp.File.LoadBalancer
-	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" { // the file doesn't say how the cluster really runs
+	// The file doesn't say how the cluster really runs.
+	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" {
 		lb.None, lb.Address = false, cp.Seed.Config.ExternalAddress()
 	}
 	if !lb.External() || lb.Address == "" || lb.Command != "" || len(cp.Controllers) == 0 {
@@ -42,8 +43,9 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 	case slices.ContainsFunc(cp.Controllers, isOneOf):
 		lb.OnControllers = true
 	case lost >= 0 && cp.Seed != nil:
-		cp.Report.Warn(fmt.Sprintf("the cluster's address %s belongs to %s, which is unreachable: workers and kubectl can't connect until "+
-			"another controller has that address", lb.Address, cp.Unreachable[lost].Entry.Conn))
+		cp.Report.Warn(fmt.Sprintf("the cluster's address %s belongs to %s, which is unreachable: "+
+			"workers and kubectl can't connect until another controller has that address",
+			lb.Address, cp.Unreachable[lost].Entry.Conn))
 		lb.None = true
 		cp.SetSeed(cp.Seed)
 	default:
@@ -67,8 +69,8 @@ func inNetwork(m *controlplane.Controller, address netip.Addr) bool {
 // of one of them.
 type onControllers struct{ unmanaged }
 
-// Add waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running. Controllers join
-// without it, but workers and clients need it.
+// Add waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running.
+// Controllers join without it, but workers and clients need it.
 func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
 	cp, lb := k.cp, k.lb
 	return step.Step{
@@ -88,8 +90,8 @@ func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
 			return []string{"wait until keepalived or kube-vip assigns " + lb.Address + " to a controller"}, nil
 		},
 		Run: func(ctx context.Context) error {
-			cp.Report.Info(fmt.Sprintf("Waiting for the address %s. If keepalived or kube-vip isn't running on the controllers yet, start it.",
-				lb.Address))
+			cp.Report.Info(fmt.Sprintf("Waiting for the address %s. If keepalived or kube-vip isn't running on the "+
+				"controllers yet, start it.", lb.Address))
 			return awaitResponse(ctx, cp, "a controller")
 		},
 	}
@@ -107,7 +109,8 @@ func responds(ctx context.Context, cp *controlplane.ControlPlane) error {
 
 const keepalivedService = "keepalived"
 
-// moveTimeout limits how long another controller may take to get the address. With keepalived, it usually takes less than a second.
+// moveTimeout limits how long another controller may take to get the address. With keepalived, it usually takes less
+// than a second.
 const moveTimeout = 20 * time.Second
 
 func awaitMove(ctx context.Context, cp *controlplane.ControlPlane) error {
@@ -121,8 +124,8 @@ func awaitResponse(ctx context.Context, cp *controlplane.ControlPlane, holder st
 	return cp.Await(ctx, condition, func(ctx context.Context) error { return responds(ctx, cp) })
 }
 
-// Drain stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could stay there, or
-// come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
+// Drain stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could
+// stay there, or come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
 func (k onControllers) Drain(_ string, t Target) step.Step {
 	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	stopped := false
@@ -140,7 +143,8 @@ func (k onControllers) Drain(_ string, t Target) step.Step {
 			return "keepalived doesn't assign it there", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{fmt.Sprintf("%s: stop and disable keepalived, so that another controller gets %s", m.Name(), lb.Address)}, nil
+			return []string{fmt.Sprintf("%s: stop and disable keepalived, so that another controller gets %s",
+				m.Name(), lb.Address)}, nil
 		},
 		Run: func(ctx context.Context) error {
 			service := m.Conn.Service(keepalivedService)
@@ -182,7 +186,8 @@ func (k onControllers) pause(m *controlplane.Controller) (run, undo action) {
 	}
 }
 
-// keepalivedAssigns reports whether the host's own keepalived is running, or starts at boot, and can assign the address.
+// keepalivedAssigns reports whether the host's own keepalived is running, or starts at boot, and can assign the
+// address.
 func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address string) (bool, error) {
 	found, err := machine.Resolve(ctx, m.Conn, address)
 	if err != nil {
@@ -194,7 +199,8 @@ func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address 
 	return slices.ContainsFunc(found, func(a netip.Addr) bool { return keepalived.Assigns([]byte(text), a) }), err
 }
 
-// Remove removes the address from a controller that has left, if it's still there. That happens if what assigned it was killed.
+// Remove removes the address from a controller that has left, if it's still there. That happens if what assigned it was
+// killed.
 func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
 	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	return step.Step{
@@ -211,7 +217,8 @@ func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
 		},
 		Run: func(ctx context.Context) error {
 			if m == nil {
-				cp.Report.Warn(fmt.Sprintf("if %s comes back, it could take the address %s: then stop keepalived or kube-vip there", t.Name, lb.Address))
+				cp.Report.Warn(fmt.Sprintf("if %s comes back, it could take the address %s: "+
+					"then stop keepalived or kube-vip there", t.Name, lb.Address))
 				return nil
 			}
 			found, err := machine.Resolve(ctx, m.Conn, lb.Address)
@@ -242,7 +249,8 @@ func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 	return nil
 }
 
-// CheckRemoval returns an error if the address belongs to a running controller that leaves, and can't move to another one.
+// CheckRemoval returns an error if the address belongs to a running controller that leaves, and can't move to another
+// one.
 func (k onControllers) CheckRemoval(ctx context.Context) []error {
 	cp, lb := k.cp, k.lb
 	for _, m := range cp.Inspected() {
@@ -254,8 +262,9 @@ func (k onControllers) CheckRemoval(ctx context.Context) []error {
 			return []error{m.At(err)}
 		}
 		if len(found) > 0 && !slices.ContainsFunc(found, func(address netip.Addr) bool { return !isOwn(m, address) }) {
-			return []error{fmt.Errorf("the cluster's address %s (externalAddress) is %s's own, so workers and kubectl would lose the API: set up "+
-				"a load balancer first with `kubectl ha-init -f FILE --lb HOST`", lb.Address, m.Name())}
+			return []error{fmt.Errorf("the cluster's address %s (externalAddress) is %s's own, "+
+				"so workers and kubectl would lose the API: "+
+				"set up a load balancer first with `kubectl ha-init -f FILE --lb HOST`", lb.Address, m.Name())}
 		}
 	}
 	return nil

@@ -11,14 +11,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 )
 
-// Policy returns the policy that limits how the syncer can change HAProxy. It comes from the cluster file, except for MaxServers, which
-// stays as it was before. If the file has no networks, the policy only allows the addresses of the servers.
+// Policy returns the policy that limits how the syncer can change HAProxy. It comes from the cluster file, except for
+// MaxServers, which stays as it was before. If the file has no networks, the policy only allows the addresses of the
+// servers.
 func (lb *LoadBalancer) Policy(before lbhelper.Policy, servers []haproxy.BackendServer) lbhelper.Policy {
 	s := spec(lb.Config)
 	p := lbhelper.Policy{
 		Name: s.Name, Bind: s.Bind, Ports: lbhelper.Ports(s.Ports), Balance: s.Balance, Check: s.Check,
 		StatsListen: s.StatsListen, Spares: s.Spares, ConfigPath: s.ConfigPath, SocketPath: s.SocketPath,
-		CAFile: s.CAFile, ClientFile: s.ClientFile, VirtualAddress: lb.VirtualAddress(), Networks: lb.Config.Syncer.Networks,
+		CAFile: s.CAFile, ClientFile: s.ClientFile, VirtualAddress: lb.VirtualAddress(),
+		Networks:   lb.Config.Syncer.Networks,
 		MaxServers: before.MaxServers, MaxRemovalPercent: lb.Config.Syncer.MaxRemovalPercent,
 	}
 	if len(p.Networks) == 0 {
@@ -69,8 +71,9 @@ func (h *HAProxyMachine) WritePolicy(ctx context.Context, text []byte) error {
 	return h.Conn.WriteFile(ctx, lbhelper.DefaultPolicyPath, text, 0o644)
 }
 
-// updatedPolicy returns the text of a new policy if the existing one differs from the HAProxy settings in the cluster file. With the old
-// policy, the syncer would undo the new settings. It returns nil if there's no policy, or if it doesn't have to change.
+// updatedPolicy returns the text of a new policy if the existing one differs from the HAProxy settings in the cluster
+// file. With the old policy, the syncer would undo the new settings. It returns nil if there's no policy, or if it
+// doesn't have to change.
 func (lb *LoadBalancer) updatedPolicy(ctx context.Context, h *HAProxyMachine) ([]byte, error) {
 	if lb.Discovered {
 		return nil, nil

@@ -8,8 +8,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// Retire keeps hosts that are no longer load balancers from taking over the virtual address. HAProxy keeps running there, because clients
-// may use the host's own address. The function former returns these hosts after inspecting them.
+// Retire keeps hosts that are no longer load balancers from taking over the virtual address. HAProxy keeps running
+// there, because clients may use the host's own address. The function former returns these hosts after inspecting them.
 func Retire(title string, former func(context.Context) (*LoadBalancer, error)) step.Step {
 	active := func(ctx context.Context) (*LoadBalancer, []*HAProxyMachine, error) {
 		lb, err := former(ctx)
@@ -52,8 +52,8 @@ func Retire(title string, former func(context.Context) (*LoadBalancer, error)) s
 				return err
 			}
 			for _, h := range lb.Unreachable {
-				lb.Report.Warn(fmt.Sprintf("%v: it's no longer in the cluster file. If it still runs, stop keepalived there: "+
-					"systemctl disable --now keepalived", h.Problem))
+				lb.Report.Warn(fmt.Sprintf("%v: it's no longer in the cluster file. If it still runs, "+
+					"stop keepalived there: systemctl disable --now keepalived", h.Problem))
 			}
 			for _, h := range hosts {
 				if err := h.Conn.Script(ctx, keepalived.Remove()); err != nil {

@@ -53,8 +53,8 @@ func (k unmanaged) CheckPorts(ctx context.Context, _ []*machine.Machine, _ bool)
 
 func (k unmanaged) CheckRemoval(ctx context.Context) []error { return checkForgotten(ctx, k.cp) }
 
-// checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load balancer. Then the command
-// would leave HAProxy as it is.
+// checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load
+// balancer. Then the command would leave HAProxy as it is.
 func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error {
 	if cp.File.LoadBalancer.Line > 0 {
 		return nil
@@ -74,7 +74,8 @@ func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error 
 		return []error{err}
 	}
 	before, err := config.ParseConfigMap("", []byte(text))
-	if err != nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 { // an invalid one is replaced later
+	// An invalid one is replaced later.
+	if err != nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 {
 		return nil
 	}
 	flags := ""

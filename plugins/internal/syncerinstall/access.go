@@ -29,8 +29,8 @@ import (
 // keyMarker is the comment of the syncer's key in a user's authorized_keys.
 const keyMarker = "kubectl-ha:ha-syncer"
 
-// sudoersPath is the file that allows a user other than root to run the helper. sudo uses the last rule that matches, so this
-// file has to be the last in its directory.
+// sudoersPath is the file that allows a user other than root to run the helper. sudo uses the last rule that matches,
+// so this file has to be the last in its directory.
 const sudoersPath = "/etc/sudoers.d/zz-kubectl-ha-syncer"
 
 // access is the current state of the syncer's SSH access to a load balancer.
@@ -43,12 +43,14 @@ type access struct {
 	hostKeys []ssh.PublicKey // of sshd
 }
 
-// readAccess reads the current state through the administrator's connection. That connection has verified the host, so the host
-// keys that it reads can be trusted. If user is empty, the syncer logs in as the same user as the administrator.
+// readAccess reads the current state through the administrator's connection. That connection has verified the host, so
+// the host keys that it reads can be trusted. If user is empty, the syncer logs in as the same user as the
+// administrator.
 func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string) (*access, error) {
 	address, err := netip.ParseAddr(h.Entry.Address())
 	if err != nil {
-		return nil, errors.New("its address is unknown: set privateAddress to the IP address that the syncer connects to")
+		return nil, errors.New("its address is unknown: set privateAddress to the IP address that the syncer " +
+			"connects to")
 	}
 	a := &access{user: user, address: netip.AddrPortFrom(address.Unmap(), uint16(sshPort(h)))}
 	if a.user == "" {
@@ -104,8 +106,8 @@ func sshPort(h *loadbalancer.HAProxyMachine) int {
 	return port
 }
 
-// asUser returns a command that runs the script as the user. As root, it would follow symbolic links, with which the user could
-// read or change other files.
+// asUser returns a command that runs the script as the user. As root, it would follow symbolic links, with which the
+// user could read or change other files.
 func (a *access) asUser(script shell.Command) shell.Command {
 	if a.user == "root" {
 		return shell.Exec("sh", "-c", script.String())
@@ -134,20 +136,21 @@ func (a *access) keyLine(key ssh.PublicKey) string {
 	return fmt.Sprintf("restrict,command=%q %s %s", command, bytes.TrimSpace(ssh.MarshalAuthorizedKey(key)), keyMarker)
 }
 
-// sudoersRule returns a rule that allows the user to run the helper as root, without arguments. For root, it returns nil.
+// sudoersRule returns a rule that allows the user to run the helper as root, without arguments. For root, it returns
+// nil.
 func (a *access) sudoersRule() []byte {
 	if a.user == "root" {
 		return nil
 	}
-	return fmt.Appendf(nil, "# Lets the syncer's SSH key in %s run the helper.\n%s ALL=(root) NOPASSWD: %s \"\"\n", a.file,
-		a.user, helperPath)
+	return fmt.Appendf(nil, "# Lets the syncer's SSH key in %s run the helper.\n%s ALL=(root) NOPASSWD: %s \"\"\n",
+		a.file, a.user, helperPath)
 }
 
 // quietSudo keeps sudo from logging every request of the syncer. The helper logs all changes.
 const quietSudo = "Defaults!" + helperPath + " !log_allowed, !pam_session\n"
 
-// authorize returns the content of authorized_keys with exactly one line for the syncer's key. It replaces the first existing
-// line, or else adds one at the end. All other lines stay the same.
+// authorize returns the content of authorized_keys with exactly one line for the syncer's key. It replaces the first
+// existing line, or else adds one at the end. All other lines stay the same.
 func authorize(before []byte, line string) []byte {
 	var after []byte
 	placed := false
@@ -169,7 +172,8 @@ func authorize(before []byte, line string) []byte {
 	return append(after, line+"\n"...)
 }
 
-// isKeyLine reports whether authorize wrote the line. The comment isn't enough, because a user's own key could have the same one.
+// isKeyLine reports whether authorize wrote the line. The comment isn't enough, because a user's own key could have the
+// same one.
 func isKeyLine(line []byte) bool {
 	text := string(bytes.TrimRight(line, "\r\n"))
 	return strings.HasPrefix(text, `restrict,command="`) && strings.Contains(text, helperPath) &&
@@ -180,17 +184,19 @@ func isKeyLine(line []byte) bool {
 func (a *access) lines(name string, key ssh.PublicKey) []string {
 	var lines []string
 	if !bytes.Equal(a.keys, authorize(a.keys, a.keyLine(key))) {
-		lines = append(lines, fmt.Sprintf("%s: add the syncer's SSH key to %s; it can only run %s", name, a.file, helperPath))
+		lines = append(lines, fmt.Sprintf("%s: add the syncer's SSH key to %s; it can only run %s",
+			name, a.file, helperPath))
 	}
 	if rule := a.sudoersRule(); rule != nil && !bytes.HasSuffix(a.sudoers, rule) {
-		lines = append(lines, fmt.Sprintf("%s: write %s, so that %s can run the helper as root", name, sudoersPath, a.user))
+		lines = append(lines, fmt.Sprintf("%s: write %s, so that %s can run the helper as root",
+			name, sudoersPath, a.user))
 	}
 	return lines
 }
 
-// authorizeScript replaces $file with $size bytes from stdin. $old is the SHA-256 of its expected content, or empty if there's
-// none. The script runs as the user, see asUser. It keeps the file's mode, and if the file is a symbolic link, it replaces the
-// target.
+// authorizeScript replaces $file with $size bytes from stdin. $old is the SHA-256 of its expected content, or empty if
+// there's none. The script runs as the user, see asUser. It keeps the file's mode, and if the file is a symbolic link,
+// it replaces the target.
 const authorizeScript = `set -eu
 umask 077
 mkdir -p -- "${file%/*}"
@@ -212,8 +218,8 @@ mv -f -- "$part" "$file"
 ! command -v restorecon >/dev/null || restorecon -- "$file" || :
 `
 
-// sudoersScript writes stdin to $file after visudo has checked it, because an invalid file would break sudo for everyone. sudo
-// ignores the temporary file, because its name contains a dot.
+// sudoersScript writes stdin to $file after visudo has checked it, because an invalid file would break sudo for
+// everyone. sudo ignores the temporary file, because its name contains a dot.
 const sudoersScript = `set -eu
 umask 077
 part="$file.new"
@@ -260,14 +266,14 @@ func (a *access) grant(ctx context.Context, h *loadbalancer.HAProxyMachine, key 
 // loginTimeout is the timeout for one login with the syncer's key.
 const loginTimeout = 15 * time.Second
 
-// try logs in with the syncer's key and starts the helper. It connects from a controller, because the syncer's pods usually run
-// there.
+// try logs in with the syncer's key and starts the helper. It connects from a controller, because the syncer's pods
+// usually run there.
 func (a *access) try(ctx context.Context, from machine.Conn, key ssh.Signer) error {
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	if err := a.login(ctx, from, key); err != nil {
-		return fmt.Errorf("logging in with the syncer's key, from %s: %w: check sshd's log there, and the firewalls between "+
-			"the two hosts", from.Name(), err)
+		return fmt.Errorf("logging in with the syncer's key, from %s: %w: check sshd's log there, "+
+			"and the firewalls between the two hosts", from.Name(), err)
 	}
 	return nil
 }

@@ -17,9 +17,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Allow allows an installed syncer to send traffic to the joining controllers, and copies its image to them. It looks for the syncer's
-// files on the hosts, because the cluster file may not mention the syncer.
-func Allow(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, joining []*controlplane.Controller) step.Step {
+// Allow allows an installed syncer to send traffic to the joining controllers, and copies its image to them. It looks
+// for the syncer's files on the hosts, because the cluster file may not mention the syncer.
+func Allow(
+	title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, joining []*controlplane.Controller,
+) step.Step {
 	a := allowance{cp: cp, lb: lb, joining: joining}
 	return step.Step{
 		ID:    "allow-syncer",
@@ -74,8 +76,8 @@ func (a allowance) changes(ctx context.Context) (allowChanges, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		c.policies[h] = text
-		c.lines = append(c.lines, fmt.Sprintf("%s: %s: also allow servers in %s", h.Conn.Name(), lbhelper.DefaultPolicyPath,
-			list(added)))
+		c.lines = append(c.lines, fmt.Sprintf("%s: %s: also allow servers in %s",
+			h.Conn.Name(), lbhelper.DefaultPolicyPath, list(added)))
 		return err
 	})
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 // ha-lb-helper-arm64.
 const helperName = "ha-lb-helper"
 
-// findHelper returns ha-lb-helper for an architecture. That's the named file, or if named is empty, the first match in the
-// folders.
+// findHelper returns ha-lb-helper for an architecture. That's the named file, or if named is empty, the first match in
+// the folders.
 func findHelper(named, arch string, folders []string) (machine.File, error) {
 	if named != "" {
 		if is, err := archOf(named); err != nil || is != arch {
@@ -34,9 +34,8 @@ func findHelper(named, arch string, folders []string) (machine.File, error) {
 			}
 		}
 	}
-	return machine.File{}, fmt.Errorf("%s for %s isn't next to this program or in PATH: put %s-%[2]s from the same release there, or "+
-		"set spec.syncer.helper",
-		helperName, arch, helperName)
+	return machine.File{}, fmt.Errorf("%s for %s isn't next to this program or in PATH: "+
+		"put %s-%[2]s from the same release there, or set spec.syncer.helper", helperName, arch, helperName)
 }
 
 func wrongHelper(file, is, want string, err error) error {
@@ -46,13 +45,12 @@ func wrongHelper(file, is, want string, err error) error {
 	case err != nil:
 		return fmt.Errorf("%s isn't a Linux program: %w", file, err)
 	}
-	return fmt.Errorf("%s is for %s, but the load balancer needs %s: remove the field, and put one program per architecture "+
-		"next to this one, named %s-%[3]s",
-		file, is, want, helperName)
+	return fmt.Errorf("%s is for %s, but the load balancer needs %s: remove the field, "+
+		"and put one program per architecture next to this one, named %s-%[3]s", file, is, want, helperName)
 }
 
-// helperFolders lists the folders that may have ha-lb-helper: this program's folder, with symbolic links resolved, and then those
-// in PATH.
+// helperFolders lists the folders that may have ha-lb-helper: this program's folder, with symbolic links resolved, and
+// then those in PATH.
 func helperFolders() []string {
 	var folders []string
 	if program, err := os.Executable(); err == nil {
@@ -69,8 +67,8 @@ func helperFolders() []string {
 	return folders
 }
 
-// archOf returns the architecture of a Linux program, with the name that k0s's releases use. It returns an error if the file
-// isn't an ELF file.
+// archOf returns the architecture of a Linux program, with the name that k0s's releases use. It returns an error if the
+// file isn't an ELF file.
 func archOf(file string) (string, error) {
 	program, err := elf.Open(file)
 	if err != nil {

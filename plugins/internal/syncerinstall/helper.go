@@ -17,8 +17,8 @@ import (
 // helperPath is the path of ha-lb-helper on a load balancer.
 const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
 
-// InstallHelper installs the syncer's helper and its policy on every load balancer, if the cluster file enables the syncer. This has
-// to happen before HAProxy's file changes, or else the syncer would undo that change.
+// InstallHelper installs the syncer's helper and its policy on every load balancer, if the cluster file enables the
+// syncer. This has to happen before HAProxy's file changes, or else the syncer would undo that change.
 func InstallHelper(title string, s *Installation) step.Step {
 	return step.Step{
 		ID:    "install-syncer-helper",

@@ -24,8 +24,8 @@ type archive struct {
 	digest string // the image's digest, not the file's
 }
 
-// readArchive reads the name and digest of the image in an OCI archive. It returns an error unless the archive has exactly one
-// image.
+// readArchive reads the name and digest of the image in an OCI archive. It returns an error unless the archive has
+// exactly one image.
 func readArchive(file string) (archive, error) {
 	content, err := machine.Measure(file)
 	if err != nil {
@@ -56,7 +56,8 @@ func readArchive(file string) (archive, error) {
 	m := index.Manifests[0]
 	name := cmp.Or(m.Annotations["io.containerd.image.name"], m.Annotations["org.opencontainers.image.ref.name"])
 	if name == "" || m.Digest == "" {
-		return archive{}, fmt.Errorf("the image in %s has no name: create the archive with `make image IMAGE=NAME:TAG`", file)
+		return archive{}, fmt.Errorf("the image in %s has no name: create the archive with `make image IMAGE=NAME:TAG`",
+			file)
 	}
 	return archive{content, name, m.Digest}, nil
 }
@@ -82,8 +83,8 @@ func imagePath(m *machine.Machine) string {
 	return path.Join(m.Entry.DataDirOrDefault(), "images", "ha-syncer.tar")
 }
 
-// importImage calls a function that copies the archive to the host. Then it imports the image if containerd is running. k0s would also
-// do that within seconds, but pods that start earlier would use the previous image.
+// importImage calls a function that copies the archive to the host. Then it imports the image if containerd is running.
+// k0s would also do that within seconds, but pods that start earlier would use the previous image.
 func importImage(ctx context.Context, m *machine.Machine, upload func(to string) error) error {
 	to := imagePath(m)
 	if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(to)), nil); err != nil {
@@ -92,8 +93,8 @@ func importImage(ctx context.Context, m *machine.Machine, upload func(to string)
 	if err := upload(to); err != nil {
 		return err
 	}
-	_, err := m.Conn.Output(ctx, shell.Format("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io images import %s",
-		cmp.Or(m.K0s.Binary, k0s.DefaultBinary), to), nil)
+	_, err := m.Conn.Output(ctx, shell.Format("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io images "+
+		"import %s", cmp.Or(m.K0s.Binary, k0s.DefaultBinary), to), nil)
 	if err != nil {
 		return fmt.Errorf("importing the syncer's image: %w", err)
 	}
@@ -101,7 +102,9 @@ func importImage(ctx context.Context, m *machine.Machine, upload func(to string)
 }
 
 // withoutImage returns the hosts that run pods and don't have the archive with this SHA-256.
-func withoutImage(ctx context.Context, settings *machine.Settings, hosts []*machine.Machine, digest string) ([]*machine.Machine, error) {
+func withoutImage(
+	ctx context.Context, settings *machine.Settings, hosts []*machine.Machine, digest string,
+) ([]*machine.Machine, error) {
 	lacks := make([]bool, len(hosts))
 	err := settings.EachHost(ctx, hosts, func(ctx context.Context, m *machine.Machine) error {
 		if !m.Entry.RunsKubelet() {

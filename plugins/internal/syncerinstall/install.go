@@ -38,9 +38,11 @@ type Installation struct {
 
 const notEnabled = "the syncer isn't enabled in the cluster file"
 
-// Check finds what the installation needs on this machine. It returns the problems that would prevent the installation. The syncer's pods
-// can run on the given hosts.
-func Check(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, hosts []*machine.Machine) (*Installation, []error) {
+// Check finds what the installation needs on this machine. It returns the problems that would prevent the installation.
+// The syncer's pods can run on the given hosts.
+func Check(
+	ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, hosts []*machine.Machine,
+) (*Installation, []error) {
 	s := &Installation{cp: cp, lb: lb, hosts: hosts, helpers: map[string]machine.File{}}
 	wants := lb.Config.Syncer
 	if !wants.Enabled {
@@ -55,8 +57,8 @@ func Check(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.
 	}
 	servers, _ := cp.AllServers()
 	for _, server := range outside(lb.Policy(lbhelper.Policy{}, servers).Networks, servers) {
-		problems = append(problems, fmt.Errorf("spec.syncer.networks: none of them contains the controller %s (%s): add its "+
-			"network, or remove the field", server.Name, server.Address))
+		problems = append(problems, fmt.Errorf("spec.syncer.networks: none of them contains the controller %s (%s): "+
+			"add its network, or remove the field", server.Name, server.Address))
 	}
 	for _, h := range lb.Hosts {
 		arch := h.Facts.Arch
@@ -69,13 +71,15 @@ func Check(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.
 		}
 		s.helpers[arch] = helper
 	}
-	return s, append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
+	hostErr := lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 		_, err := readAccess(ctx, h, wants.User)
 		return err
-	}))...)
+	})
+	return s, append(problems, machine.Problems(hostErr)...)
 }
 
-// Install installs the syncer in the cluster and allows its SSH key on every load balancer, if the cluster file enables the syncer.
+// Install installs the syncer in the cluster and allows its SSH key on every load balancer, if the cluster file enables
+// the syncer.
 func Install(title string, s *Installation) step.Step {
 	return step.Step{
 		ID:    "install-syncer",
@@ -138,7 +142,8 @@ type changes struct {
 	lines     []string
 }
 
-// changes finds out what has to change. It changes nothing itself. Until the Secret has a key, every call generates a new one.
+// changes finds out what has to change. It changes nothing itself. Until the Secret has a key, every call generates a
+// new one.
 func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 	c = &changes{access: map[*loadbalancer.HAProxyMachine]*access{}}
 	for _, h := range s.lb.Hosts {
@@ -167,7 +172,8 @@ func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 			return nil, err
 		}
 		for _, m := range c.hosts {
-			c.lines = append(c.lines, fmt.Sprintf("%s: upload the image %s to %s", m.Name(), s.archive.image, imagePath(m)))
+			c.lines = append(c.lines, fmt.Sprintf("%s: upload the image %s to %s",
+				m.Name(), s.archive.image, imagePath(m)))
 		}
 	}
 	if c.unlabeled, err = unlabeled(ctx, s.cp, s.hosts); err != nil {
@@ -190,8 +196,8 @@ func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 	return c, nil
 }
 
-// keyOf returns the syncer's private key from the Secret. If there's none, it generates a key without storing it. k is nil if there's no
-// API yet.
+// keyOf returns the syncer's private key from the Secret. If there's none, it generates a key without storing it. k is
+// nil if there's no API yet.
 func keyOf(ctx context.Context, k *kube.Cluster) ([]byte, error) {
 	if k != nil {
 		data, err := k.SecretData(ctx, manifests.Namespace, manifests.Secret)
@@ -211,12 +217,15 @@ func keyOf(ctx context.Context, k *kube.Cluster) ([]byte, error) {
 }
 
 // objects returns all objects of the syncer, including the Secret.
-func (s *Installation) objects(accesses map[*loadbalancer.HAProxyMachine]*access, private []byte) ([]*unstructured.Unstructured, error) {
+func (s *Installation) objects(
+	accesses map[*loadbalancer.HAProxyMachine]*access, private []byte,
+) ([]*unstructured.Unstructured, error) {
 	var known strings.Builder
 	settings := manifests.Settings{Image: s.lb.Config.Syncer.Image, Annotations: map[string]string{}}
 	if s.lb.Config.Syncer.ImageArchive != "" {
 		settings.Image = s.archive.image
-		settings.Annotations["kubectl-ha.io/image"] = s.archive.digest // restarts the pods if the image changes, but not its name
+		// This restarts the pods if the image changes, but not its name.
+		settings.Annotations["kubectl-ha.io/image"] = s.archive.digest
 	}
 	for _, h := range s.lb.Hosts {
 		settings.LoadBalancers = append(settings.LoadBalancers, accesses[h].target())
@@ -231,7 +240,8 @@ func (s *Installation) objects(accesses map[*loadbalancer.HAProxyMachine]*access
 		settings.Flags = []string{fmt.Sprintf("--api-port=%d", port)}
 	}
 	sum := sha256.Sum256([]byte(strings.Join(slices.Concat(settings.LoadBalancers, settings.APIServers), " ")))
-	settings.Annotations["kubectl-ha.io/config"] = hex.EncodeToString(sum[:]) // restarts the pods, which only read it when they start
+	// This restarts the pods, which only read it when they start.
+	settings.Annotations["kubectl-ha.io/config"] = hex.EncodeToString(sum[:])
 	objects, err := manifests.Objects(settings)
 	if err != nil {
 		return nil, err
@@ -248,8 +258,8 @@ func (s *Installation) objects(accesses map[*loadbalancer.HAProxyMachine]*access
 	return slices.Insert(objects, 1, secret), nil
 }
 
-// install stores the key in the Secret, then allows it on the load balancers, and starts the pods last. If it's interrupted, the next
-// run uses the same key.
+// install stores the key in the Secret, then allows it on the load balancers, and starts the pods last. If it's
+// interrupted, the next run uses the same key.
 func (s *Installation) install(ctx context.Context) error {
 	k, err := s.cp.API(ctx)
 	if err != nil {

@@ -25,7 +25,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
-// putArchive writes an OCI archive with this index.json, and returns its path. If index is empty, the archive has no index.json.
+// putArchive writes an OCI archive with this index.json, and returns its path. If index is empty, the archive has no
+// index.json.
 func putArchive(t *testing.T, index string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "image.tar")
@@ -117,7 +118,8 @@ func TestFindHelper(t *testing.T) {
 	}
 }
 
-// syncerWorld returns the hosts of machinetest.ClusterFile with the syncer enabled. The administrator logs in to the load balancer as root.
+// syncerWorld returns the hosts of machinetest.ClusterFile with the syncer enabled. The administrator logs in to the
+// load balancer as root.
 func syncerWorld(t *testing.T, api *kube.Cluster) (*machinetest.World, *Installation) {
 	t.Helper()
 	w := machinetest.New(t, machinetest.ClusterFile+"  syncer: {enabled: true, imageArchive: "+putArchive(t, oneImage)+"}\n")

@@ -169,16 +169,16 @@ func (p *page) view() pageView {
 		}
 	}
 	if len(balancers) > 0 {
-		v.Health = append(v.Health, health.LoadBalancers(balancers, wantedServers(controllers), v.Now, ""))
+		v.Health = append(v.Health, health.LoadBalancers(balancers, wantedServers(controllers), v.Now, health.Selection{}))
 	}
 	if address.IsValid() {
-		v.Health = append(v.Health, health.VirtualAddress(address.String(), holders, unreachable, health.BalancersKeepalived))
+		v.Health = append(v.Health, health.VirtualAddress{Address: address.String(), Holders: holders, Unreachable: unreachable}.Row())
 	}
 	var members []kube.EtcdMember
 	for _, c := range controllers {
 		members = append(members, kube.EtcdMember{Name: c.Name, Backup: c.Backup})
 	}
-	if row, scheduled := health.Backups(members, v.Now, ""); scheduled {
+	if row, scheduled := health.Backups(members, v.Now, health.Selection{}); scheduled {
 		v.Health = append(v.Health, row)
 	}
 	for _, c := range controllers {
@@ -200,9 +200,9 @@ func (p *page) view() pageView {
 
 // healthOf returns what the rules for a healthy load balancer need.
 func healthOf(lb LoadBalancer, o outcome) health.LoadBalancer {
-	b := health.LoadBalancer{Host: lb.Address}
+	b := health.LoadBalancer{Host: health.Host{Name: lb.Address}}
 	if o.report == nil {
-		b.Err = o.err
+		b.SSH = &health.Cause{Kind: health.Failed, Text: fmt.Sprint(o.err)}
 		return b
 	}
 	b.Running = o.report.Running

@@ -12,28 +12,41 @@ const (
 	UsersKeepalived                     // keepalived or kube-vip that the user runs on the controllers
 )
 
-// VirtualAddress returns whether exactly one host has the virtual address. unreachable are the hosts that may have it, too.
-func VirtualAddress(address string, holders, unreachable []string, by Assigner) Row {
-	row := Row{ID: "virtual-address", Title: "Virtual address", Summary: address}
-	noun, vrrp, none := "load balancer", "", "On each load balancer, check both services: systemctl status haproxy keepalived"
-	switch by {
+// VirtualAddress is an address that should be on exactly one host.
+type VirtualAddress struct {
+	Address     string
+	Holders     []string
+	Unreachable []string // hosts that may have it, too
+	By          Assigner
+}
+
+// Row returns the health of the address.
+func (v VirtualAddress) Row() Row {
+	row := Row{ID: "virtual-address", Title: "Virtual address", Summary: v.Address}
+	noun, vrrp := "load balancer", ""
+	assign := byHand("On each load balancer, check both services: systemctl status haproxy keepalived")
+	switch v.By {
 	case BalancersKeepalived:
 	case K0sKeepalived:
 		noun, vrrp = "controller", " If k0s uses unicast, the k0s.yaml of each of them has to list all others."
-		none = "On each controller, check keepalived's log: journalctl -u k0scontroller | grep component=keepalived"
+		assign = byHand("On each controller, check the log: journalctl -u k0scontroller | grep component=keepalived")
 	case UsersKeepalived:
-		noun, none = "controller", "Check that keepalived or kube-vip is running on the controllers."
+		noun, assign = "controller", byHand("Check that keepalived or kube-vip is running on the controllers.")
 	}
 	switch {
-	case len(holders) == 1:
-		row.Summary += " on " + holders[0]
-	case len(holders) > 1:
-		row.problem("%s have the virtual address %s at the same time, so some clients lose their connections\n"+
-			"Allow VRRP (IP protocol 112) between them.%s", strings.Join(holders, " and "), address, vrrp)
-	case len(unreachable) > 0:
-		row.unchecked("the virtual address %s may be on %s", address, strings.Join(unreachable, " or "))
+	case len(v.Holders) == 1:
+		row.Summary += " on " + v.Holders[0]
+	case len(v.Holders) > 1:
+		for _, name := range v.Holders {
+			f := finding(AddressDuplicate, Problem, name, theHosts+" have the virtual address %s at the same time", v.Address)
+			row.add(f.fix(byHand("Allow VRRP (IP protocol 112) between them.%s", vrrp)))
+		}
+	case len(v.Unreachable) > 0:
+		row.add(finding(NotChecked, Unknown, "", "the virtual address %s may be on %s", v.Address,
+			strings.Join(v.Unreachable, " or ")))
 	default:
-		row.problem("no %s has the virtual address %s, so clients can't reach the API\n%s", noun, address, none)
+		row.add(finding(AddressUnassigned, Problem, "", "no %s has the virtual address %s, so clients can't reach the API",
+			noun, v.Address).fix(assign))
 	}
 	return row
 }

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -17,12 +16,19 @@ func BackupOverdue(b kube.Backup) time.Time {
 	return b.Last.Add(2*b.Every + time.Hour)
 }
 
-// Backups returns the health of scheduled backups. If none are scheduled, scheduled is false. The flags select the cluster, for the command
-// that it suggests.
-func Backups(members []kube.EtcdMember, now time.Time, flags string) (row Row, scheduled bool) {
+func (d *diagnosis) backupRows() []Row {
+	row, scheduled := Backups(d.objects().EtcdMembers, d.Now(), d.Selection)
+	if !scheduled {
+		return nil
+	}
+	row.Findings = d.withoutExplained(row.Findings)
+	return []Row{row}
+}
+
+// Backups returns the health of scheduled backups. If none are scheduled, scheduled is false.
+func Backups(members []kube.EtcdMember, now time.Time, selection Selection) (row Row, scheduled bool) {
 	row = Row{ID: "backups", Title: "Backups", Summary: "none yet"}
 	var latest kube.Backup
-	var overdue []string
 	for _, m := range members {
 		if m.Backup.Every == 0 {
 			continue
@@ -31,20 +37,19 @@ func Backups(members []kube.EtcdMember, now time.Time, flags string) (row Row, s
 			latest = m.Backup
 		}
 		scheduled = true
-		switch {
-		case m.Backup.Last.IsZero():
-			overdue = append(overdue, m.Name+" (none yet)")
-		case now.After(BackupOverdue(m.Backup)):
-			overdue = append(overdue, fmt.Sprintf("%s (latest %s)", m.Name, ago(now.Sub(m.Backup.Last))))
+		last := "There's none yet."
+		if !m.Backup.Last.IsZero() {
+			last = fmt.Sprintf("The latest one on %s was %s.", m.Name, ago(now.Sub(m.Backup.Last)))
+		}
+		if now.After(BackupOverdue(m.Backup)) {
+			row.add(finding(BackupMissing, Problem, m.Name, "scheduled backups are missing on "+theHosts).detail(last).
+				fix(runOn(m.Name, "To take one now", "systemctl", "start", "kubectl-ha-backup")).
+				otherwise(runOn(m.Name, "To see why it fails", "journalctl", "-u", "kubectl-ha-backup"),
+					run("If the host was reinstalled", selection.Command("ha-backup", "schedule")...)))
 		}
 	}
 	if !latest.Last.IsZero() {
 		row.Summary = "latest " + ago(now.Sub(latest.Last))
-	}
-	if len(overdue) > 0 {
-		row.problem("backups are missing, although one is due every %dh: %s\nTo see why, run this on the controller:\n  journalctl -u "+
-			"kubectl-ha-backup\nIf the host was reinstalled, schedule them again:\n  kubectl ha-backup schedule%s",
-			int(latest.Every.Hours()), strings.Join(overdue, ", "), flags)
 	}
 	return row, scheduled
 }

@@ -1,188 +1,141 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Members are etcd's members and their EtcdMember objects.
-type Members struct {
-	State      etcd.State
-	Objects    []kube.EtcdMember
-	ObjectsErr error    // why there are no objects
-	Upgrading  []string // the controllers on which autopilot is upgrading k0s
-	// Ready are members whose hosts are unreachable, but whose API servers are ready. That requires a healthy member.
-	Ready []etcd.Member
-	// Flags select the cluster in suggested commands, such as " -f cluster.yaml".
-	Flags string
+const (
+	// DefaultQuota is the size in bytes at which etcd stops accepting changes, unless quota-backend-bytes is set.
+	DefaultQuota = 2 << 30
+	// QuotaWarning is the part of the quota from which there's a warning.
+	QuotaWarning = 0.8
+)
+
+// Limits for etcd's performance (https://etcd.io/docs/v3.6/faq/#performance).
+const (
+	maxSyncTime          = 10 * time.Millisecond // 99th percentile
+	maxLeaderChanges     = 5                     // more are fine if there was less than one in each hour
+	minSyncsForAnOpinion = 1000
+)
+
+func (d *diagnosis) isCorrupt() bool {
+	return slices.ContainsFunc(d.Etcd.Alarms(), func(a etcd.Alarm) bool { return a.Type == etcd.Corrupt })
 }
 
-// Etcd returns the health of etcd.
-func Etcd(m Members) Row {
-	s := m.State
-	row := Row{ID: "etcd", Title: "etcd", Problems: m.Problems()}
+// checkDatabase checks etcd's alarms, and how close it is to its quota.
+func (d *diagnosis) checkDatabase() {
+	disarm := d.command("", "etcd-members", "alarms", "disarm")
+	for _, alarm := range d.Etcd.Alarms() {
+		if alarm.Type == etcd.Corrupt {
+			d.findings.add(d.corrupt(alarm, disarm))
+		}
+	}
+	fullest := fullest(d.Etcd)
+	limit := int64(QuotaWarning * float64(fullest.DBQuota))
+	usage := fmt.Sprintf("Its database has %s, of which %s are in use. The quota is %s.",
+		megabytes(fullest.DBSize), megabytes(fullest.DBInUse), megabytes(fullest.DBQuota))
+	defragment := d.command("To free the unused space", "etcd-members", "defrag")
+	raise := []Action{
+		byHand(`Set spec.k0s.config.spec.storage.etcd.extraArgs.quota-backend-bytes to "%d" in the cluster file.`, 2*fullest.DBQuota),
+		d.command("", "ha-update"),
+	}
+	full := finding(EtcdFull, Problem, "", "etcd is full, so the API accepts no changes").detail(usage)
+	switch {
+	case d.Etcd.Full() && fullest.DBSize < limit:
+		disarm.Description = "It has space again. To allow changes"
+		d.findings.add(full.fix(disarm))
+	case d.Etcd.Full() && fullest.DBInUse < limit:
+		d.findings.add(full.fix(defragment, disarm))
+	case d.Etcd.Full(): // what's in use includes old revisions, which the API server can no longer delete
+		defragment.Description = "To delete only old revisions instead, which may be enough"
+		d.findings.add(full.fix(raise...).otherwise(defragment, disarm))
+	case fullest.DBSize >= limit:
+		f := finding(EtcdAlmostFull, Warning, "", "etcd has reached %d%% of its quota", 100*fullest.DBSize/fullest.DBQuota)
+		if fullest.DBInUse < limit {
+			d.findings.add(f.detail(usage).fix(defragment))
+		} else {
+			d.findings.add(f.detail(usage + " Defragmenting wouldn't help.").fix(raise...))
+		}
+	}
+}
+
+// fullest returns the status of the member that's closest to its quota. Its DBQuota is always set.
+func fullest(s etcd.State) etcd.Status {
+	used := func(s etcd.Status) float64 { return float64(s.DBSize) / float64(s.DBQuota) }
+	most := etcd.Status{DBQuota: DefaultQuota}
+	for _, member := range s.Members {
+		status := s.Views[member.ID].Status
+		if status.DBQuota = cmp.Or(max(0, status.DBQuota), DefaultQuota); used(status) > used(most) {
+			most = status
+		}
+	}
+	return most
+}
+
+// corrupt can't use commands that need the API before the alarm is disarmed, because etcd also blocks reads.
+func (d *diagnosis) corrupt(alarm etcd.Alarm, disarm Action) Finding {
+	member, found := d.Etcd.Member(alarm.Member)
+	c, _ := d.controllerOf(member)
+	other := slices.IndexFunc(d.Controllers, func(other Controller) bool { return other.MemberID != 0 && other.MemberID != member.ID })
+	if !found || other < 0 {
+		disarm.Description = "Once no corrupt member is left"
+		return finding(EtcdCorrupt, Problem, "", "etcd has the alarm CORRUPT, so the API doesn't work").fix(disarm)
+	}
+	return finding(EtcdCorrupt, Problem, member.Name, "the database of %s is corrupt, so the API doesn't work", member.Name).
+		fix(append([]Action{leave(d.Controllers[other], member), disarm}, d.replace("", c)...)...)
+}
+
+// checkPerformance warns of what makes etcd lose its leader. The figures count from etcd's start.
+func (d *diagnosis) checkPerformance() {
+	for _, c := range d.unexplained() {
+		p := c.Performance
+		switch {
+		case p == nil:
+		case p.Syncs >= minSyncsForAnOpinion && p.SyncTime > maxSyncTime:
+			d.findings.add(finding(EtcdSlow, Warning, c.Name, "the disk is too slow for etcd on "+theHosts).
+				detail(fmt.Sprintf("On %s, 1%% of the writes to its log took %s or longer. etcd needs less than %s.",
+					c.Name, p.SyncTime.Round(time.Millisecond), maxSyncTime)).
+				fix(byHand("Give etcd's data its own SSD.")))
+		case p.LeaderChanges > maxLeaderChanges && float64(p.LeaderChanges) > d.Now().Sub(p.Started).Hours():
+			d.findings.add(finding(EtcdSlow, Warning, "", "etcd's leader changes often").
+				detail(fmt.Sprintf("%s has seen %d changes in %s.", c.Name, p.LeaderChanges, span(d.Now().Sub(p.Started)))).
+				fix(byHand("Unless you've caused that, check the controllers' disks, CPU load and network.")))
+		}
+	}
+}
+
+// Etcd returns the summary of what the members report. Those in ready count as healthy, although they're unreachable.
+func Etcd(s etcd.State, ready ...etcd.Member) Row {
+	row := Row{ID: "etcd", Title: "etcd", Summary: UnknownSummary}
 	if len(s.Members) == 0 {
-		row.Summary = unknown
-		row.unchecked("etcd: no member responded")
 		return row
 	}
-	if m.ObjectsErr == nil {
-		problems, _ := m.Compare()
-		row.Problems = append(row.Problems, problems...)
-	}
-	healthy, size, strength := 0, int64(0), etcd.Strength{Voters: etcd.Voters(s.Members)}
+	healthy, strength := 0, etcd.Strength{Voters: etcd.Voters(s.Members)}
 	for _, member := range s.Members {
-		if s.Healthy(member) || member.In(m.Ready) {
-			healthy++
-			if !member.Learner {
-				strength.Healthy++
-			}
+		if !s.Healthy(member) && !member.In(ready) {
+			continue
 		}
-		size = max(size, s.Views[member.ID].Status.DBSize)
+		if healthy++; !member.Learner {
+			strength.Healthy++
+		}
 	}
-	parts := []string{fmt.Sprintf("%d/%d healthy", healthy, len(s.Members))}
+	row.count(healthy, 0, len(s.Members), "healthy")
+	parts := []string{row.Summary}
 	if leader, found := s.Member(s.Leader()); found {
 		parts = append(parts, "leader "+leader.Name)
 	}
-	parts = append(parts, fmt.Sprintf("%d MB", size/1_000_000))
+	parts = append(parts, megabytes(fullest(s).DBSize))
 	if left := strength.MayFail(); !s.HasQuorum() {
 		parts = append(parts, "quorum lost")
 	} else if left >= 0 { // otherwise, some unreachable members must be healthy
 		parts = append(parts, Tolerates(left, healthy < len(s.Members)))
 	}
-	row.Summary = strings.Join(parts, "; ")
+	row.Summary, row.Degraded = strings.Join(parts, "; "), row.Degraded || len(s.Alarms()) > 0
 	return row
-}
-
-// Problems lists what's wrong with the members. Each problem ends with what to do, on separate lines.
-func (m Members) Problems() []string {
-	var problems []string
-	if len(m.State.Members) > 0 && !m.State.HasQuorum() {
-		problems = append(problems, "etcd has lost its quorum, so the API accepts no changes\nStart k0s on the controllers that are down. "+
-			"If they're lost for good, run:\n  kubectl ha-recover -f FILE")
-	}
-	for _, member := range m.State.Members {
-		if problem := m.State.Problem(member); problem != nil && !member.In(m.Ready) {
-			problems = append(problems, problem.Error()+"\n"+m.memberFix(member))
-		}
-	}
-	if alarms := m.State.AlarmTexts(); len(alarms) > 0 {
-		problems = append(problems, "etcd raised an alarm: "+strings.Join(alarms, ", ")+"\n"+m.AlarmFix())
-	}
-	for _, disagreement := range m.State.Disagreements() {
-		problems = append(problems, disagreement+
-			"\nIf this persists, check that the controllers can reach each other on port 2380.")
-	}
-	return problems
-}
-
-// memberFix says what to do about an unhealthy member.
-func (m Members) memberFix(member etcd.Member) string {
-	described := m.described()
-	_, responds := m.State.Views[member.ID]
-	quorumLost := !m.State.HasQuorum()
-	remove := fmt.Sprintf("kubectl etcd-members remove %s%s", member.Argument(), m.Flags)
-	switch {
-	case slices.Contains(m.Upgrading, member.Name):
-		return upgradeFix
-	case responds && quorumLost:
-		return "Start k0s on the other controllers."
-	case responds:
-		return "Check k0s's log on its host: journalctl -u k0scontroller"
-	case quorumLost:
-		return "Check its host, and start k0s there: k0s start"
-	case member.Name == "":
-		return "If a controller is joining, wait until it's done. If its join failed, run:\n  " + remove
-	case len(described) > 0 && !described[member.ID]:
-		return "It has no EtcdMember object. If its host no longer exists, run:\n  " + remove
-	}
-	return fmt.Sprintf("Check its host, and start k0s there: k0s start\nIf the host is lost for good, run:\n  kubectl ha-eject %s%s",
-		member.Argument(), m.Flags)
-}
-
-// AlarmFix says how to clear the causes of all alarms.
-func (m Members) AlarmFix() string {
-	var lines []string
-	if m.State.Full() {
-		lines = append(lines, "The database is full. Delete objects that you don't need, which still works. Then run:",
-			"  kubectl etcd-members defrag"+m.Flags)
-	}
-	for _, a := range m.State.Alarms() {
-		// Commands that use the API don't work in this case, because etcd also blocks reads.
-		if member, found := m.State.Member(a.Member); found && a.Type == etcd.Corrupt {
-			lines = append(lines, fmt.Sprintf("The database of %s is corrupt. On another controller, run:", member),
-				"  k0s etcd leave --peer-address "+member.PeerHost(), "Then run:")
-		}
-	}
-	return strings.Join(append(lines, "  kubectl etcd-members alarms disarm"+m.Flags), "\n")
-}
-
-// Compare returns the differences between etcd's members and the EtcdMember objects. Harmless ones are notes.
-func (m Members) Compare() (problems, notes []string) {
-	s, objects := m.State, m.Objects
-	if len(objects) == 0 {
-		return nil, []string{"the cluster has no EtcdMember objects, which k0s creates since v1.31"}
-	}
-	described := m.described()
-	if len(described) == 0 {
-		return []string{"the EtcdMember objects belong to another cluster\nCheck --kubeconfig and --context."}, nil
-	}
-	for _, object := range objects {
-		id, err := strconv.ParseUint(object.MemberID, 16, 64)
-		member, found := s.Member(id)
-		switch {
-		case err != nil:
-			notes = append(notes, fmt.Sprintf("EtcdMember %s has no member ID yet", object.Name))
-		case !found && object.Joined:
-			problems = append(problems, fmt.Sprintf("EtcdMember %[1]s is stale, because etcd has no member %[2]x\n"+
-				"If its host no longer exists, run:\n  kubectl delete etcdmember %[1]s", object.Name, id))
-		case !found:
-			notes = append(notes, fmt.Sprintf("EtcdMember %[1]s belongs to a removed member. To delete it, run:\n"+
-				"kubectl delete etcdmember %[1]s", object.Name))
-		default:
-			problems = append(problems, differences(member, object)...)
-		}
-	}
-	for _, member := range s.Members {
-		// Learners have no object yet, and members that don't respond are a problem anyway.
-		if _, responds := s.Views[member.ID]; responds && !member.Learner && !described[member.ID] {
-			notes = append(notes, fmt.Sprintf("%s has no EtcdMember object yet. k0s creates it soon after the member joins", member))
-		}
-	}
-	return problems, notes
-}
-
-// described returns the IDs of the members that have an EtcdMember object.
-func (m Members) described() map[uint64]bool {
-	described := map[uint64]bool{}
-	for _, object := range m.Objects {
-		id, err := strconv.ParseUint(object.MemberID, 16, 64)
-		if _, found := m.State.Member(id); err == nil && found {
-			described[id] = true
-		}
-	}
-	return described
-}
-
-// differences compares a member with its EtcdMember object. k0s updates the object when it starts.
-func differences(m etcd.Member, object kube.EtcdMember) []string {
-	const restart = "\nTo update it, restart k0s on its host: k0s stop; k0s start"
-	var found []string
-	if m.Name != "" && !strings.EqualFold(m.Name, object.Name) {
-		found = append(found, fmt.Sprintf("EtcdMember %[1]s belongs to a member with another name, %[2]s\n"+
-			"If its host was renamed, run:\n  kubectl delete etcdmember %[1]s", object.Name, m))
-	}
-	if object.PeerAddress.IsValid() && !m.HasAddress(object.PeerAddress) {
-		found = append(found, fmt.Sprintf("EtcdMember %s has the peer address %s, but etcd has %s%s",
-			object.Name, object.PeerAddress, strings.Join(m.PeerURLs, ","), restart))
-	}
-	if !object.Joined {
-		found = append(found, fmt.Sprintf("EtcdMember %s isn't joined, but it's still a member of etcd%s", object.Name, restart))
-	}
-	return found
 }

@@ -3,7 +3,6 @@ package health
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Forwarding is what test connections have shown about a load balancer that the user manages. Each controller serves its own
@@ -11,7 +10,7 @@ import (
 type Forwarding struct {
 	Address     string           // of the load balancer
 	Ports       []int            // that it should forward; the API's comes first
-	Presented   map[int][]string // certificates from connections through the load balancer, by port
+	Presented   map[int][]string // checksums of the certificates behind the load balancer, by port
 	Controllers []Serving
 }
 
@@ -61,10 +60,11 @@ func (f Forwarding) Row() Row {
 	if len(served) > 0 { // controllers can run without konnectivity
 		f.Ports = served
 	}
+	const problem = "the load balancer %s doesn't forward %s to %s"
+	add := byHand("Add what's missing to the load balancer. If it's already there, check its health checks.")
 	unforwarded := f.Unforwarded()
 	if len(unforwarded) > 0 {
-		row.problem("the load balancer %s doesn't forward %s to any controller\nAdd what's missing to the load balancer. If it's "+
-			"already there, check the load balancer's health checks.", f.Address, PortList(unforwarded))
+		row.add(finding(NotForwarded, Problem, "", problem, f.Address, PortList(unforwarded), "any controller").fix(add))
 	}
 	included := 0
 	for _, c := range f.Controllers {
@@ -74,8 +74,7 @@ func (f Forwarding) Row() Row {
 		}
 		missing := slices.DeleteFunc(f.Missing(c), func(port int) bool { return slices.Contains(unforwarded, port) })
 		if len(missing) > 0 && len(c.Certificates) == len(f.Ports) {
-			row.problem("the load balancer %s doesn't forward %s to %s\nAdd %[3]s to the load balancer. If it's already there, check "+
-				"the load balancer's health checks.", f.Address, PortList(missing), c.Name)
+			row.add(finding(NotForwarded, Problem, c.Name, problem, f.Address, PortList(missing), theHosts).fix(add))
 		}
 	}
 	row.Summary = fmt.Sprintf("%s forwards to %d/%d controllers", f.Address, included, len(f.Controllers))
@@ -88,9 +87,8 @@ func PortList(ports []int) string {
 	for i, port := range ports {
 		texts[i] = fmt.Sprint(port)
 	}
-	last := len(texts) - 1
-	if last < 1 {
-		return "port " + strings.Join(texts, "")
+	if len(texts) == 1 {
+		return "port " + texts[0]
 	}
-	return "ports " + strings.Join(texts[:last], ", ") + " and " + texts[last]
+	return "ports " + List(texts)
 }

@@ -1,5 +1,5 @@
-// Package health decides whether a control plane is healthy, and how to fix what isn't. Its functions are pure: commands and the
-// syncer collect the state, and pass it in.
+// Package health decides whether a control plane is healthy, and how to fix what isn't. Its functions are pure:
+// commands and the syncer observe the state, and pass it in. Start with Snapshot and Diagnose.
 package health
 
 import (
@@ -8,54 +8,40 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"k8s.io/apimachinery/pkg/util/duration"
 )
 
 // Row is the health of one part of the control plane, such as etcd.
 type Row struct {
-	ID      string // stays the same in later versions
-	Title   string
-	Summary string // such as "3/3 healthy; leader cp1"
-	// Problems say what's wrong. If a problem has more lines, these say how to fix it.
-	Problems []string
-	// Unchecked says what couldn't be checked, and why.
-	Unchecked []string
+	ID      string `json:"id"` // stays the same in later versions
+	Title   string `json:"title"`
+	Summary string `json:"summary"` // such as "3/3 healthy; leader cp1"
+	// Degraded says that something doesn't work. Its cause may be a finding of another part.
+	Degraded bool     `json:"degraded"`
+	Findings Findings `json:"-"`
 }
 
-func (r *Row) problem(format string, args ...any) {
-	r.Problems = append(r.Problems, fmt.Sprintf(format, args...))
+// UnknownSummary is the summary of a part that couldn't be checked.
+const UnknownSummary = "unknown"
+
+func (r *Row) add(findings ...Finding) {
+	r.Findings.add(findings...)
+	r.Degraded = r.Degraded || len(r.Findings.Of(Problem)) > 0
 }
 
-func (r *Row) unchecked(format string, args ...any) {
-	r.Unchecked = append(r.Unchecked, fmt.Sprintf(format, args...))
-}
-
-// count sets the summary to a text such as "2/3 ready". If nothing could be checked, "0/3 ready" would look like an outage.
-func (r *Row) count(good, all int, state string) {
+// count sets the summary to a text such as "2/3 ready". If nothing could be checked, "0/3 ready" would look like an
+// outage.
+func (r *Row) count(good, unchecked, all int, state string) {
 	r.Summary = fmt.Sprintf("%d/%d %s", good, all, state)
-	if all > 0 && len(r.Unchecked) == all {
-		r.Summary = unknown
+	r.Degraded = r.Degraded || good+unchecked < all
+	if unchecked == all {
+		r.Summary = UnknownSummary
 	}
 }
 
-// unknown is the summary of a part that couldn't be checked.
-const unknown = "unknown"
-
-// Unless returns the row, or if there's an error, a row that says why this part couldn't be checked.
-func (r Row) Unless(errs ...error) Row {
-	err := errors.Join(errs...)
-	if err == nil {
-		return r
-	}
-	return Row{ID: r.ID, Title: r.Title, Summary: unknown, Unchecked: []string{fmt.Sprintf("%s: %v", r.Title, err)}}
-}
-
-// Err returns the problems and everything that couldn't be checked as an error, or nil if there's nothing.
-func (r Row) Err() error {
-	if len(r.Problems)+len(r.Unchecked) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%s", strings.Join(slices.Concat(r.Problems, r.Unchecked), "\n"))
-}
+// Err returns the findings that aren't warnings, or nil if there are none.
+func (r Row) Err() error { return errors.Join(r.Findings.Errors()...) }
 
 // Tolerates says how many failures are tolerated: "tolerates 1 failure", "tolerates no more failures".
 func Tolerates(failures int, more bool) string {
@@ -72,19 +58,41 @@ func Tolerates(failures int, more bool) string {
 	return fmt.Sprintf("tolerates %d %s", failures, noun)
 }
 
-// renewBefore is the remaining validity below which an expiring certificate is a problem.
-const renewBefore = 30 * 24 * time.Hour
-
-// days returns a duration in whole days.
-func days(d time.Duration) int { return int(d / (24 * time.Hour)) }
-
-// earliest returns the first expiry date, ignoring unknown ones.
-func earliest(dates []time.Time) time.Time {
-	var first time.Time
-	for _, d := range dates {
-		if !d.IsZero() && (first.IsZero() || d.Before(first)) {
-			first = d
-		}
+// List joins names like a sentence: "cp1, cp2 and cp3". It shortens long lists.
+func List(names []string) string {
+	const most = 10
+	if len(names) > most {
+		names = append(slices.Clone(names[:most-1]), fmt.Sprintf("%d more", len(names)-most+1))
 	}
-	return first
+	last := len(names) - 1
+	if last < 1 {
+		return strings.Join(names, "")
+	}
+	return strings.Join(names[:last], ", ") + " and " + names[last]
 }
+
+// span returns a duration in its largest unit: "17 minutes", "341 days".
+func span(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch d = d.Abs(); {
+	case d >= 2*day:
+		return fmt.Sprintf("%d days", d/day)
+	case d >= 2*time.Hour:
+		return fmt.Sprintf("%d hours", d/time.Hour)
+	case d >= 2*time.Minute:
+		return fmt.Sprintf("%d minutes", d/time.Minute)
+	}
+	return "a minute"
+}
+
+// ago says how long ago something was, like kubectl's AGE column: "2h ago".
+func ago(d time.Duration) string {
+	if d < time.Minute {
+		return "just now"
+	}
+	return duration.ShortHumanDuration(d) + " ago"
+}
+
+func gigabytes(n int64) string { return fmt.Sprintf("%.1f GB", float64(n)/1e9) }
+
+func megabytes(n int64) string { return fmt.Sprintf("%d MB", n/1e6) }

@@ -2,95 +2,174 @@ package health
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // LoadBalancer is the state of HAProxy on one host.
 type LoadBalancer struct {
-	Host     string // for messages
-	Err      error  // why the state is unknown
+	Host
 	Running  bool
 	Backends []string              // the managed ones; nil if HAProxy hasn't loaded them
 	Servers  []haproxy.ServerState // of the running process
-	Expires  time.Time             // end of the health checks' client certificate; zero if there's none
+	Expires  time.Time             `json:",omitzero"` // end of the health checks' client certificate
+	// KeepalivedStopped says that the host should run keepalived for the virtual address, but doesn't.
+	KeepalivedStopped bool `json:",omitempty"`
 }
 
-// LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others. If the
-// controllers aren't known, it only checks whether HAProxy is running. file is the cluster file in suggested commands, if there's one.
-func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time, file string) Row {
-	row := Row{ID: "load-balancers", Title: "Load balancers"}
-	repair := "To repair it, run:\n  kubectl ha-init -f FILE"
-	if file != "" {
-		repair = "To repair it, run:\n  kubectl ha-init -f " + shell.Word(file)
+// endpointRows checks what's in front of the controllers.
+func (d *diagnosis) endpointRows() []Row {
+	e := d.Endpoint
+	if e == nil {
+		return nil
 	}
-	healthy := 0
-	for _, b := range balancers {
-		before := len(row.Problems)
-		switch {
-		case b.Err != nil:
-			row.unchecked("%v", b.Err)
+	var rows []Row
+	switch {
+	case e.URL == "":
+		return []Row{{ID: "load-balancers", Title: "Load balancers", Summary: "none; kubectl connects to a single controller"}}
+	case e.Forwarding != nil:
+		rows = append(rows, e.Forwarding.Row())
+	case len(e.Balancers) > 0:
+		rows = append(rows, d.balancerRow())
+	}
+	if e.VirtualAddress != nil {
+		rows = append(rows, e.VirtualAddress.Row())
+	}
+	if len(rows) == 0 || len(d.findings.With(NoControlPlane)) > 0 {
+		return withoutFindings(rows)
+	}
+	if last := len(rows) - 1; last > 0 && rows[0].Err() != nil && len(e.VirtualAddress.Holders) == 0 {
+		rows[last].Findings = nil // keepalived follows HAProxy
+	}
+	explained := slices.ContainsFunc(rows, func(r Row) bool { return len(r.Findings.Of(Problem)) > 0 })
+	if e.Reach != nil && !explained {
+		rows[0].add(finding(APIUnreachable, Problem, "", "this machine can't reach the API at %s", e.URL).detail(e.Reach.Text).
+			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")))
+	}
+	return rows
+}
+
+func withoutFindings(rows []Row) []Row {
+	for i := range rows {
+		rows[i].Findings = nil
+	}
+	return rows
+}
+
+// balancerRow doesn't blame HAProxy for the servers of controllers that have a finding of their own.
+func (d *diagnosis) balancerRow() Row {
+	var servers []haproxy.BackendServer
+	for _, m := range d.Etcd.Members {
+		address, err := ipaddr.Parse(m.PeerHost())
+		if err != nil {
 			continue
-		case !b.Running:
-			row.problem("HAProxy isn't running on %s, so clients can't reach the API through it\nOn this host, run: systemctl start haproxy",
-				b.Host)
-		case len(b.Backends) == 0:
-			row.problem("HAProxy on %s isn't configured for this control plane\n%s", b.Host, repair)
-		default:
-			row.compareServers(b, controllers, repair)
 		}
-		if left := b.Expires.Sub(now); !b.Expires.IsZero() && left < renewBefore {
-			row.problem("the client certificate of the health checks on %s %s\n%s", b.Host, expiry(left), repair)
+		expected := !m.Idle() && !d.isExplained(m.Argument()) && d.Etcd.HasQuorum() && !d.isCorrupt() && !d.busy()
+		if by := d.object(m.Name).DrainedBy; expected && by != "" {
+			expected = false
+			d.findings.add(finding(BackendDrained, Warning, m.Name, "the annotation %s keeps traffic away from "+theHosts, kube.DrainAnnotation).
+				fix(run("To end that", d.Selection.kubectl("annotate", "etcdmember", d.object(m.Name).Name, kube.DrainAnnotation+"-")...)))
 		}
-		if len(row.Problems) == before {
-			healthy++
+		servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: expected})
+	}
+	row := LoadBalancers(d.Endpoint.Balancers, servers, d.Now(), d.Selection)
+	if len(d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)) > 0 ||
+		!d.Etcd.HasQuorum() { // their fixes also update HAProxy
+		row.Findings = slices.DeleteFunc(row.Findings, func(f Finding) bool { return f.ID == HAProxyOutdated })
+	}
+	if d.Endpoint.Reach != nil {
+		for i, f := range row.Findings {
+			if f.ID == SSHFailed {
+				row.Findings[i] = finding(BalancerDown, Problem, "", "there's no response from the load balancer %s", List(f.Hosts)).
+					detail(f.Detail).fix(powerOn()).
+					otherwise(byHand("If it's lost for good, set up a host with the same address."), d.command("", "ha-init"))
+				row.Findings[i].Hosts, row.Degraded = f.Hosts, true
+			}
 		}
 	}
-	row.count(healthy, len(balancers), "healthy")
 	return row
 }
 
-// compareServers finds controllers that receive no traffic, and servers that aren't controllers.
-func (r *Row) compareServers(b LoadBalancer, controllers []haproxy.BackendServer, repair string) {
-	for _, c := range controllers {
-		lines := haproxy.NotUp(b.Backends, b.Servers, []haproxy.BackendServer{c})
+// LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others.
+// Servers that aren't active can be down or missing. Without controllers, it only checks whether HAProxy is running.
+func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time, selection Selection) Row {
+	row := Row{ID: "load-balancers", Title: "Load balancers"}
+	repair := run("To repair it", selection.Command("ha-init")...)
+	healthy, unchecked := 0, 0
+	for _, b := range balancers {
+		findings := b.check(controllers, now, repair)
 		switch {
-		case len(lines) == 0:
-		case !slices.ContainsFunc(b.Servers, func(s haproxy.ServerState) bool { return s.Address == c.Address }):
-			r.problem("HAProxy on %s has no server for %s, so %s receives no traffic\n%s", b.Host, c.Name, c.Name, repair)
-		default:
-			more := ""
-			if len(lines) > 1 {
-				more = fmt.Sprintf(", and in %d more", len(lines)-1)
-			}
-			r.problem("HAProxy on %s can't use every port of %s: %s%s\nCheck k0s on %s. If it runs, check that %s can connect to it.", b.Host,
-				c.Name, lines[0], more, c.Name, b.Host)
+		case b.SSH != nil:
+			unchecked++
+		case len(findings.Errors()) == 0:
+			healthy++
 		}
+		row.add(findings...)
 	}
-	if len(controllers) == 0 {
-		return
-	}
-	var leftovers []netip.Addr
-	for _, s := range b.Servers {
-		known := slices.ContainsFunc(controllers, func(c haproxy.BackendServer) bool { return c.Address == s.Address })
-		if !known && !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend) &&
-			!slices.Contains(leftovers, s.Address) {
-			leftovers = append(leftovers, s.Address)
-		}
-	}
-	for _, address := range leftovers {
-		r.problem("HAProxy on %s still has a server for %s, which isn't a controller\n%s", b.Host, address, repair)
-	}
+	row.count(healthy, unchecked, len(balancers), "healthy")
+	return row
 }
 
-// expiry says when something expires: "expires in 341 days", "expired 2 days ago".
-func expiry(left time.Duration) string {
-	if left < 0 {
-		return fmt.Sprintf("expired %d days ago", days(-left))
+func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, repair Action) Findings {
+	left := b.Expires.Sub(now)
+	certificate := finding(CheckCertificate, Warning, b.Name, "the client certificate for health checks %s on "+theHosts, Expiry(left))
+	certificate = certificate.fix(run("To renew it", repair.Command...))
+	switch {
+	case b.SSH != nil:
+		return Findings{sshFailed(b.Host)}
+	case !b.Running:
+		return Findings{finding(HAProxyStopped, Problem, b.Name, "HAProxy isn't running on "+theHosts).
+			fix(b.serviceAction("To start it", "start", "haproxy")).
+			otherwise(run("If it doesn't start, or isn't installed", repair.Command...))}
+	case len(b.Backends) == 0:
+		return Findings{finding(HAProxyOutdated, Problem, b.Name, "HAProxy isn't configured for this control plane on "+theHosts).fix(repair)}
+	case !b.Expires.IsZero() && left < 0:
+		certificate.Severity = Problem
+		return Findings{certificate}
 	}
-	return fmt.Sprintf("expires in %d days", days(left))
+	findings := b.compareServers(controllers, repair)
+	if b.KeepalivedStopped {
+		findings.add(finding(AddressUnassigned, Problem, b.Name, "keepalived isn't running on "+theHosts).
+			fix(b.serviceAction("To start it", "start", "keepalived")))
+	}
+	if !b.Expires.IsZero() && left < RenewBefore {
+		findings.add(certificate)
+	}
+	return findings
+}
+
+// compareServers finds controllers that receive no traffic, and servers that aren't controllers.
+func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair Action) Findings {
+	var findings Findings
+	outdated := func(format string, args ...any) {
+		findings.add(finding(HAProxyOutdated, Problem, b.Name, "HAProxy has the wrong backend servers on "+theHosts).
+			detail(fmt.Sprintf(format, args...)).fix(repair))
+	}
+	for _, c := range controllers {
+		own := slices.DeleteFunc(slices.Clone(b.Servers), func(s haproxy.ServerState) bool {
+			return s.Address != c.Address || !slices.Contains(b.Backends, s.Backend)
+		})
+		switch lines := haproxy.NotUp(b.Backends, b.Servers, []haproxy.BackendServer{c}); {
+		case len(lines) == 0:
+		case len(own) < len(b.Backends):
+			outdated("%s has no server for %s.", b.Name, c.Name)
+		case slices.ContainsFunc(own, func(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready }):
+			findings.add(finding(BackendDrained, Problem, c.Name, "HAProxy on %s sends no traffic to "+theHosts, b.Name).
+				detail(lines[0]).fix(run("Unless you're working on it", repair.Command...)))
+		default:
+			findings.add(finding(BackendDown, Problem, c.Name, "the health checks of HAProxy on %s fail for "+theHosts, b.Name).
+				detail(lines[0]).fix(byHand("If k0s runs there, repair the network between them, and check the firewalls.")))
+		}
+	}
+	for _, s := range b.Servers {
+		known := slices.ContainsFunc(controllers, func(c haproxy.BackendServer) bool { return c.Address == s.Address })
+		if len(controllers) > 0 && !known && !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend) {
+			outdated("%s has a server for %s, which isn't a controller.", b.Name, s.Address)
+		}
+	}
+	return findings
 }

@@ -4,37 +4,85 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Nodes returns the health of all Nodes. controllers are the names of the Nodes that etcd's members can have. If they're known, the Node of
-// another controller is a leftover.
-func Nodes(nodes []kube.Node, controllers []string) Row {
-	row := Row{ID: "nodes", Title: "Nodes"}
-	ready := 0
-	var withoutNetwork []string
-	for _, n := range nodes {
-		switch {
-		case n.Ready:
-			ready++
-		case n.ControlPlane && len(controllers) > 0 && !slices.Contains(controllers, n.Name):
-			row.problem("the Node %[1]s belongs to a controller that was removed\nTo delete it, run:\n  kubectl delete node %[1]s", n.Name)
-		case n.NoNetwork:
-			withoutNetwork = append(withoutNetwork, n.Name)
-		default:
-			row.problem("the Node %s isn't ready: %s\nCheck k0s on this host: k0s status", n.Name, cmp.Or(n.Problem, "its kubelet "+
-				"hasn't reported yet"))
+// node returns the Node with this name, or the zero value.
+func (d *diagnosis) node(name string) kube.Node {
+	for _, n := range d.objects().Nodes {
+		if n.Name == name {
+			return n
 		}
 	}
-	if len(withoutNetwork) > 0 {
-		row.problem("no network plugin runs on %s, so pods can't start there\nInstall one, such as Cilium. If k0s installs it, check its "+
-			"pods:\n  kubectl -n kube-system get pods", strings.Join(withoutNetwork, ", "))
+	return kube.Node{}
+}
+
+func (d *diagnosis) nodeIsDown(name string) bool {
+	n := d.node(name)
+	return n.Name != "" && !n.Ready && !n.NoNetwork
+}
+
+func (d *diagnosis) nodeRows() []Row {
+	if d.Objects == nil {
+		return nil
 	}
-	row.Summary = fmt.Sprintf("%d/%d ready", ready, len(nodes))
-	if len(nodes) == 0 {
-		row.Summary = "none"
+	row := Nodes(d.Objects.Nodes, d.Selection)
+	if d.Objects.Unknown != nil && len(d.Objects.Nodes) == 0 {
+		row.Summary = UnknownSummary
+	}
+	row.Findings = nil
+	if !d.writable() || d.Endpoint != nil && d.Endpoint.Reach != nil { // kubelets can't report
+		return []Row{row}
+	}
+	for _, o := range d.Objects.EtcdMembers {
+		if d.isExplained(o.Name) {
+			d.explain(o.Node())
+		}
+	}
+	for _, n := range d.Objects.Nodes {
+		switch {
+		case n.Ready || d.isExplained(n.Name):
+		case n.ControlPlane && !d.isControllerNode(n.Name):
+			row.add(finding(StaleObject, Problem, n.Name, "the Node %s belongs to a controller that was removed", n.Name).
+				fix(run("To delete it", d.Selection.kubectl("delete", "node", n.Name)...)))
+		default:
+			row.add(notReady(n, d.Selection))
+		}
+	}
+	return []Row{row}
+}
+
+func (d *diagnosis) isControllerNode(name string) bool {
+	return d.isMember(name) || slices.ContainsFunc(d.Objects.EtcdMembers, func(o kube.EtcdMember) bool {
+		return o.Node() == name && d.isMember(o.Name)
+	})
+}
+
+// Nodes returns the health of the Nodes.
+func Nodes(nodes []kube.Node, selection Selection) Row {
+	row := Row{ID: "nodes", Title: "Nodes", Summary: "none"}
+	ready := 0
+	for _, n := range nodes {
+		if n.Ready {
+			ready++
+		} else {
+			row.add(notReady(n, selection))
+		}
+	}
+	if len(nodes) > 0 {
+		row.count(ready, 0, len(nodes), "ready")
 	}
 	return row
+}
+
+func notReady(n kube.Node, selection Selection) Finding {
+	if n.NoNetwork {
+		return finding(NoNetworkPlugin, Problem, n.Name, "no network plugin runs on "+theHosts+", so pods can't start there").
+			fix(byHand("Install one, such as Cilium.")).
+			otherwise(run("If k0s installs it, check its pods. To see them", selection.kubectl("-n", "kube-system", "get", "pods")...))
+	}
+	return finding(NodeNotReady, Problem, n.Name, "the Node isn't ready on "+theHosts).
+		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(n.Problem, "its kubelet hasn't reported yet"))).
+		fix(byHand("Check that k0s runs there, and that the host can reach the API."))
 }

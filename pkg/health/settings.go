@@ -1,40 +1,35 @@
 package health
 
-import (
-	"cmp"
-	"fmt"
-	"slices"
-	"strings"
+import "slices"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
-)
-
-// Settings returns whether the cluster has the settings in the cluster file. changes lists the differences, and is empty if there are none.
-// versions has the k0s version of each host that was compared, and errs say why others weren't.
-func Settings(changes string, versions []string, errs []error, file string) Row {
+func (d *diagnosis) settingsRows() []Row {
+	s := d.Settings
+	if s == nil || d.objects().Upgrade != nil {
+		return nil
+	}
 	row := Row{ID: "settings", Title: "Settings", Summary: "same as in the cluster file"}
-	for _, err := range errs {
-		row.unchecked("settings: %v", err)
+	switch {
+	case len(s.Versions) == 0:
+		row.Summary = UnknownSummary
+	case s.Changes != "":
+		row.Summary, row.Degraded = "different from the cluster file", true
+	case len(distinct(s.Versions)) > 1:
+		row.Summary, row.Degraded = "different versions of k0s", true
 	}
-	if len(versions) == 0 {
-		row.Summary = unknown
+	if s.Changes != "" && !d.willUpdate() {
+		f := finding(SettingsDiffer, Problem, "", "the cluster file has changes that aren't applied").detail(s.Changes)
+		f.Hosts = s.Hosts
+		row.add(d.withoutExplained(Findings{f.fix(d.command("To apply them", "ha-update"))})...)
 	}
-	switch versions = slices.Compact(slices.Sorted(slices.Values(versions))); {
-	case changes != "":
-		row.Summary = "different from the cluster file"
-		row.problem("the cluster file has changes that aren't applied\n%s\nTo apply them, run:\n  %s", changes, updateCommand(file))
-	case len(versions) > 1:
-		row.Summary = "different versions of k0s"
-		row.problem("%s", differentVersions("hosts", versions, file))
-	}
-	return row
+	return []Row{row}
 }
 
-func updateCommand(file string) string {
-	return "kubectl ha-update -f " + shell.Word(cmp.Or(file, "FILE"))
-}
-
-func differentVersions(hosts string, versions []string, file string) string {
-	return fmt.Sprintf("the %s run different versions of k0s: %s\nSet spec.k0s.version in the cluster file, and run:\n  %s", hosts,
-		strings.Join(versions, ", "), updateCommand(file))
+// willUpdate reports whether the fix of a problem also applies the cluster file.
+func (d *diagnosis) willUpdate() bool {
+	for _, f := range d.findings.Of(Problem) {
+		if slices.ContainsFunc(f.Fix, func(a Action) bool { return slices.Index(a.Command, "ha-update") == 1 }) {
+			return true
+		}
+	}
+	return false
 }

@@ -1,59 +1,66 @@
 package health
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// maxLeaseAge is how long the syncer may go without renewing its Lease. After a host has failed, client-go needs up to 45 s to notice that
-// its connection is dead, and another replica needs 15 s to take over.
+// maxLeaseAge is how long the syncer may go without renewing its Lease. After a host has failed, client-go needs up to
+// 45 s to notice that its connection is dead, and another replica needs 15 s to take over.
 const maxLeaseAge = time.Minute
 
-// Syncer returns the health of the syncer, from the status that it publishes for each load balancer, and from the last renewal of its Lease.
-// Without a syncer, there is neither. If only the controllers in failed don't pass their health checks, that isn't the syncer's problem.
-func Syncer(statuses []kube.SyncerStatus, renewed time.Time, failed []string, now time.Time) Row {
-	row := Row{ID: "syncer", Title: "Syncer", Summary: "not installed"}
-	if len(statuses) == 0 {
-		return row
+// syncerRows checks the status that the syncer publishes for each load balancer, and the last renewal of its Lease.
+func (d *diagnosis) syncerRows() []Row {
+	objects := d.Objects
+	if objects == nil {
+		return nil
 	}
-	if age := now.Sub(renewed); !renewed.IsZero() && age > maxLeaseAge { // so the statuses are outdated
-		row.Summary = "not running; last seen " + ago(age)
-		row.problem("the syncer isn't running, or can't reach the API: it hasn't renewed its Lease since %s\n"+
-			"HAProxy keeps its current backend servers. To see why the syncer has stopped, run:\n  kubectl -n %s describe pods",
-			renewed.Local().Format(time.DateTime), kube.SyncerNamespace)
-		return row
+	row := Row{ID: "syncer", Title: "Syncer", Summary: "running"}
+	kubectl := func(args ...string) []string {
+		return d.Selection.kubectl(append([]string{"-n", kube.SyncerNamespace}, args...)...)
 	}
-	row.Summary = "running"
+	switch age := d.Now().Sub(objects.SyncerRenewed); {
+	case len(objects.Syncer) == 0 && objects.Unknown != nil:
+		row.Summary = UnknownSummary
+		return []Row{row}
+	case len(objects.Syncer) == 0:
+		row.Summary = "not installed"
+		return []Row{row}
+	case !objects.SyncerRenewed.IsZero() && age > maxLeaseAge: // so the statuses are outdated
+		row.Summary, row.Degraded = "not running; last seen "+ago(age), true
+		if d.writable() {
+			row.add(finding(SyncerDown, Problem, "", "the syncer isn't running, or can't reach the API").
+				detail("HAProxy keeps its current backend servers.").
+				fix(run("To install it again", d.Selection.Command("ha-init")...)).
+				otherwise(run("To see why it has stopped", kubectl("describe", "pods")...)))
+		}
+		return []Row{row}
+	}
 	var last time.Time
-	for _, s := range statuses {
-		explained := s.Result == kube.SyncerUnchecked && len(failed) > 0 && !slices.ContainsFunc(s.Servers, func(server kube.ServerStatus) bool {
-			return server.State == kube.ServerDown && !slices.Contains(failed, server.Name)
-		})
-		if s.Result != kube.SyncerSuccess && s.Result != kube.SyncerPostponed && !explained {
+	for _, s := range objects.Syncer {
+		if s.Result != kube.SyncerSuccess && s.Result != kube.SyncerPostponed && !d.explainsSyncer(s) {
 			row.Summary = "has a problem"
-			row.problem("the syncer can't update HAProxy on %s since %s: %s: %s\nTo see its log, run:\n  kubectl -n %s logs deployment/ha-syncer",
-				s.LoadBalancer, s.Since.Local().Format(time.DateTime), s.Result, s.Message, kube.SyncerNamespace)
+			row.add(finding(SyncerFailing, Problem, s.LoadBalancer, "the syncer can't update HAProxy on "+theHosts).
+				detail(s.Result + ": " + s.Message).fix(d.command("To repair its access", "ha-init")).
+				otherwise(run("To see its log", kubectl("logs", "deployment/"+kube.SyncerName)...)))
 		}
 		if s.Since.After(last) {
 			last = s.Since.Time
 		}
 	}
-	row.Summary += "; last change " + ago(now.Sub(last))
-	return row
+	row.Summary += "; last change " + ago(d.Now().Sub(last))
+	return []Row{row}
 }
 
-// ago says how long ago something was, like kubectl's AGE column: "2h ago".
-func ago(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return "just now"
-	case d < time.Hour:
-		return fmt.Sprintf("%dm ago", int(d.Minutes()))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh ago", int(d.Hours()))
+// explainsSyncer reports whether the syncer only sees what another finding already says.
+func (d *diagnosis) explainsSyncer(s kube.SyncerStatus) bool {
+	if len(d.findings.With(BalancerDown, HAProxyStopped, BackendDown, CheckCertificate).Of(Problem)) > 0 {
+		return true
 	}
-	return fmt.Sprintf("%dd ago", days(d))
+	return s.Result == kube.SyncerUnchecked && len(d.explained) > 0 &&
+		!slices.ContainsFunc(s.Servers, func(server kube.ServerStatus) bool {
+			return server.State == kube.ServerDown && !d.isExplained(server.Name)
+		})
 }

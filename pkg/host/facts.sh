@@ -111,7 +111,7 @@ fi
 
 [ -e /var/lib/k0s/etcd/member ] && echo etcd-data yes
 
-set -- k0scontroller k0sworker haproxy
+set -- k0scontroller k0sworker haproxy keepalived
 if [ -d /run/systemd/system ]; then
 	# systemctl prints a block of lines for each unit, in the same order, followed by an empty line.
 	{ systemctl show -p LoadState -p ActiveState "$@" 2>/dev/null && echo; } | while IFS== read -r key value; do

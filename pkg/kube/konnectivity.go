@@ -26,8 +26,8 @@ func (c *Cluster) CheckKonnectivity(ctx context.Context) error {
 	if err != nil || len(nodes.Items) == 0 {
 		return nil //nolint:nilerr // see above
 	}
-	node := c.Client.CoreV1().RESTClient().Get().Resource("nodes").Name(nodes.Items[0].Name)
-	_, err = node.SubResource("proxy").Suffix("healthz").DoRaw(ctx)
+	request := c.Client.Discovery().RESTClient().Get()
+	_, err = request.AbsPath("/api/v1/nodes", nodes.Items[0].Name, "proxy/healthz").DoRaw(ctx)
 	if err != nil && strings.Contains(err.Error(), noAgent) {
 		return errors.New("no konnectivity agent is connected to it")
 	}

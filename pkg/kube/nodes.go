@@ -38,6 +38,7 @@ type Node struct {
 	NoNetwork    bool   // it isn't ready, only because it has no network plugin
 	ControlPlane bool
 	MayRunSyncer bool   // it has SyncerNodeLabel
+	Zone         string // from the label topology.kubernetes.io/zone
 	Version      string // the kubelet's version
 	MachineID    string // the host's /etc/machine-id
 }
@@ -93,6 +94,7 @@ func NodeOf(n *corev1.Node) Node {
 		Name:         n.Name,
 		ControlPlane: n.Labels[ControlPlaneLabel] == ControlPlaneRole,
 		MayRunSyncer: metav1.HasLabel(n.ObjectMeta, SyncerNodeLabel),
+		Zone:         n.Labels[corev1.LabelTopologyZone],
 		Version:      n.Status.NodeInfo.KubeletVersion,
 		MachineID:    n.Status.NodeInfo.MachineID,
 	}

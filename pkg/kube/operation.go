@@ -151,6 +151,15 @@ func (c *Cluster) CheckOperation(ctx context.Context, abandoned func(holder stri
 	return nil
 }
 
+// InterruptedOperation returns the holder of the Lease if it has ended without releasing it, or else "".
+func (c *Cluster) InterruptedOperation(ctx context.Context, abandoned func(holder string) bool) (string, error) {
+	lease, err := c.operationLease(ctx)
+	if err != nil || lease.Spec.HolderIdentity == nil || heldBy(lease, abandoned, time.Now()) != nil {
+		return "", err
+	}
+	return *lease.Spec.HolderIdentity, nil
+}
+
 // OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have changed since
 // they were checked.
 type OutdatedError struct{}

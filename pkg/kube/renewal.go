@@ -1,9 +1,12 @@
 package kube
 
 import (
+	"context"
+	"fmt"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/scheme"
 )
 
@@ -22,4 +25,19 @@ func LastRenewal(leases [][]byte) time.Time {
 		}
 	}
 	return last
+}
+
+// LeaderRenewals returns when the scheduler and the controller manager last renewed their Leases, by their names.
+func (c *Cluster) LeaderRenewals(ctx context.Context) (map[string]time.Time, error) {
+	leases, err := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing the Leases in %s: %w", metav1.NamespaceSystem, err)
+	}
+	renewals := map[string]time.Time{}
+	for _, lease := range leases.Items {
+		if (lease.Name == "kube-scheduler" || lease.Name == "kube-controller-manager") && lease.Spec.RenewTime != nil {
+			renewals[lease.Name] = lease.Spec.RenewTime.Time
+		}
+	}
+	return renewals, nil
 }

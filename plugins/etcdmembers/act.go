@@ -33,7 +33,7 @@ func (o *Options) connectToMembers(ctx context.Context) (*connection, clusterSta
 		return nil, clusterState{}, err
 	}
 	c := conn.poll(ctx)
-	if len(c.State.Members) > 0 {
+	if len(c.Etcd.Members) > 0 {
 		return conn, c, nil
 	}
 	defer conn.close()
@@ -98,7 +98,7 @@ func (conn *connection) checkAction(ctx context.Context, c clusterState, a actio
 		return nil
 	}
 	if conn.api == nil {
-		return fmt.Errorf("can't %s without checking for a k0s upgrade, which needs the API: %w", a.name, c.ObjectsErr)
+		return fmt.Errorf("can't %s without checking for a k0s upgrade, which needs the API: %s", a.name, c.Objects.Unknown.Text)
 	}
 	err := conn.api.CheckUpgrade(ctx)
 	var upgrading *kube.UpgradeError
@@ -118,5 +118,10 @@ func (e indentedError) Error() string { return indented(e.error.Error()) }
 
 func (e indentedError) Unwrap() error { return e.error }
 
-// through returns the client of a member that responded.
-func (c clusterState) through(m etcd.Member) controlplane.Etcd { return c.clients[m.ID] }
+// through returns the client of a member, or nil if it didn't respond.
+func (c clusterState) through(m etcd.Member) controlplane.Etcd {
+	if _, responded := c.Etcd.Views[m.ID]; !responded {
+		return nil
+	}
+	return c.cp.Client(m.ID)
+}

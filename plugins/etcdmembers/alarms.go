@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
 func newAlarms(o *Options) *cobra.Command {
@@ -39,13 +40,13 @@ func (o *Options) showAlarms(ctx context.Context) error {
 		return err
 	}
 	defer conn.close()
-	alarms := c.State.AlarmTexts()
+	alarms := c.Etcd.AlarmTexts()
 	if len(alarms) == 0 {
 		fmt.Fprintln(o.Out, "No alarms.")
 		return nil
 	}
 	fmt.Fprintln(o.Out, strings.Join(alarms, "\n"))
-	return errors.New("an alarm blocks writes:\n  " + indented(c.AlarmFix()))
+	return errors.Join(health.Diagnose(c.Snapshot).Findings.With(health.EtcdFull, health.EtcdCorrupt).Errors()...)
 }
 
 func (o *Options) disarm(ctx context.Context) error {
@@ -54,32 +55,32 @@ func (o *Options) disarm(ctx context.Context) error {
 		return err
 	}
 	defer conn.close()
-	alarms := c.State.AlarmTexts()
+	alarms := c.Etcd.AlarmTexts()
 	if len(alarms) == 0 {
 		fmt.Fprintln(o.Out, "No alarms.")
 		return nil
 	}
 	return o.perform(ctx, conn, c, action{
 		name:     "disarm " + strings.Join(alarms, ", "),
-		check:    func(c clusterState) error { return etcd.CanDisarm(c.State) },
+		check:    func(c clusterState) error { return etcd.CanDisarm(c.Etcd) },
 		question: fmt.Sprintf("Disarm %s?", strings.Join(alarms, ", ")),
 		plan: func(c clusterState) []string {
 			var steps []string
-			for _, alarm := range c.State.AlarmTexts() {
+			for _, alarm := range c.Etcd.AlarmTexts() {
 				steps = append(steps, "disarm "+alarm)
 			}
 			return steps
 		},
 		done: fmt.Sprintf("Disarmed %s.\n", strings.Join(alarms, ", ")),
 		run: func(ctx context.Context, c clusterState) error {
-			by, found := etcd.Successor(c.State)
-			if leader, known := c.State.Member(c.State.Leader()); known && c.clients[leader.ID] != nil {
+			by, found := etcd.Successor(c.Etcd)
+			if leader, known := c.Etcd.Member(c.Etcd.Leader()); known && c.through(leader) != nil {
 				by, found = leader, true
 			}
 			if !found {
 				return errors.New("disarming the alarms: no voter is healthy: start k0s on the controllers first")
 			}
-			for _, a := range c.State.Alarms() {
+			for _, a := range c.Etcd.Alarms() {
 				if err := c.through(by).Disarm(ctx, a); err != nil {
 					return err
 				}

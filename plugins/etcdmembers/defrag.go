@@ -35,23 +35,23 @@ func (o *Options) defrag(ctx context.Context) error {
 	defer conn.close()
 	return o.perform(ctx, conn, c, action{
 		name:  "defragment etcd",
-		check: func(c clusterState) error { return etcd.CanDefragment(c.State) },
+		check: func(c clusterState) error { return etcd.CanDefragment(c.Etcd) },
 		question: fmt.Sprintf("A member doesn't respond while it's being defragmented. Defragment %s, one after another?",
-			cli.Count(len(c.State.Members), "member")),
+			cli.Count(len(c.Etcd.Members), "member")),
 		plan: func(c clusterState) []string {
 			var steps []string
-			if c.State.Full() {
+			if c.Etcd.Full() {
 				steps = append(steps, "delete the history of all keys, because the API server can't while etcd is full")
 			}
-			for _, m := range etcd.DefragmentOrder(c.State) {
-				status := c.State.Views[m.ID].Status
+			for _, m := range etcd.DefragmentOrder(c.Etcd) {
+				status := c.Etcd.Views[m.ID].Status
 				steps = append(steps, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse)))
 			}
 			return steps
 		},
 		run: func(ctx context.Context, c clusterState) error {
-			members := etcd.DefragmentOrder(c.State)
-			if c.State.Full() {
+			members := etcd.DefragmentOrder(c.Etcd)
+			if c.Etcd.Full() {
 				if err := c.through(members[0]).Compact(ctx); err != nil {
 					return err
 				}
@@ -71,7 +71,7 @@ const recoveryTimeout = 30 * time.Second
 
 // defragOne defragments a member and waits until all members are healthy again.
 func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState, m etcd.Member) error {
-	before := c.State.Views[m.ID].Status.DBSize
+	before := c.Etcd.Views[m.ID].Status.DBSize
 	start := time.Now()
 	if err := c.through(m).Defragment(ctx); err != nil {
 		return fmt.Errorf("%s: %w", m, err)
@@ -79,10 +79,10 @@ func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterStat
 	took := time.Since(start)
 	waiting, cancel := context.WithTimeoutCause(ctx, recoveryTimeout, fmt.Errorf("timed out after %s", recoveryTimeout))
 	defer cancel()
-	var after clusterState
+	var after etcd.State
 	err := kube.Wait(waiting, 200*time.Millisecond, func(ctx context.Context) error {
-		after = conn.poll(ctx)
-		return etcd.CanDefragment(after.State)
+		after, _ = conn.cp.Poll(ctx)
+		return etcd.CanDefragment(after)
 	})
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -91,6 +91,6 @@ func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterStat
 		return cli.Refuse("stopped after defragmenting %s, because etcd isn't healthy: %w", m, err)
 	}
 	fmt.Fprintf(o.Out, "Defragmented %s in %s: %s before, %s now\n", m, took.Round(time.Millisecond), sizeText(before),
-		sizeText(after.State.Views[m.ID].Status.DBSize))
+		sizeText(after.Views[m.ID].Status.DBSize))
 	return nil
 }

@@ -71,12 +71,16 @@ func (c *fakeCluster) connect(ctx context.Context) (*connection, error) {
 	if !c.o.SSH {
 		file = &config.File{Cluster: &config.Cluster{}}
 	}
+	var own *kube.Cluster
+	if !c.noAPI {
+		own = c.api()
+	}
 	conn := &connection{
-		cp: controlplane.New(c.Settings, file, controlplanetest.Connectors(c.World, c.Cluster, nil)), timeout: time.Second,
-		flags: " -f cluster.yaml",
+		cp: controlplane.New(c.Settings, file, controlplanetest.Connectors(c.World, c.Cluster, own)), timeout: time.Second,
+		selection: c.o.Selection(),
 	}
 	if !c.noAPI {
-		conn.api = c.api()
+		conn.api, conn.chosen = c.api(), true
 	}
 	conn.cp.Connect(ctx)
 	return conn, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -80,29 +81,31 @@ type detail struct {
 
 // listOf returns the members and everything that's wrong with them.
 func listOf(c clusterState) memberList {
-	strength := c.State.Strength()
+	strength := c.Etcd.Strength()
 	healthy, mayFail := int64(strength.Healthy), int64(strength.MayFail())
 	l := newList(sourceEtcd)
 	l.Quorum = quorum{
 		Voters: int64(strength.Voters), Needed: int64(etcd.Quorum(strength.Voters)), Healthy: &healthy,
 	}
-	if mayFail >= 0 || !c.State.HasQuorum() {
+	if mayFail >= 0 || !c.Etcd.HasQuorum() {
 		l.Quorum.MayFail = &mayFail
 	}
-	for _, m := range c.State.Members {
-		l.Members = append(l.Members, rowOf(c.State, m))
+	for _, m := range c.Etcd.Members {
+		l.Members = append(l.Members, rowOf(c.Etcd, m))
 		if m.Learner {
 			l.Notes = append(l.Notes, m.String()+" is a learner, so it doesn't vote yet")
 		}
 	}
-	l.Problems = append(l.Problems, c.Problems()...)
-	if c.ObjectsErr != nil {
-		l.Notes = append(l.Notes, fmt.Sprintf("can't compare the members with their EtcdMember objects: %v", c.ObjectsErr))
-	} else {
-		problems, notes := c.Compare()
-		l.Problems, l.Notes = append(l.Problems, problems...), append(l.Notes, notes...)
+	// As long as etcd itself is fine, other parts of the control plane aren't this command's problem.
+	degraded := health.Etcd(c.Etcd).Degraded || len(c.Etcd.Disagreements()) > 0
+	findings := health.Diagnose(c.Snapshot).Findings
+	for _, f := range findings.Without(health.ComponentDown, health.NoAgents, health.BackupMissing) {
+		if f.Severity != health.Warning && (degraded || f.ID == health.StaleObject || f.ID == health.OtherCluster) {
+			l.Problems = append(l.Problems, f.Error())
+		} else {
+			l.Notes = append(l.Notes, f.Error())
+		}
 	}
-	l.Notes = append(l.Notes, c.notMembers...)
 	noProblems := len(l.Problems) == 0
 	l.Healthy = &noProblems
 	return l

@@ -39,28 +39,28 @@ func (o *Options) moveLeader(ctx context.Context, argument string) error {
 	defer conn.close()
 	var to etcd.Member
 	if argument != "" {
-		if to, err = find(c.State.Members, argument); err != nil {
+		if to, err = find(c.Etcd.Members, argument); err != nil {
 			return err
 		}
-		if to.ID == c.State.Leader() {
+		if to.ID == c.Etcd.Leader() {
 			fmt.Fprintf(o.Out, "%s is already the leader.\n", to)
 			return nil
 		}
 	} else {
 		var found bool
-		if to, found = etcd.Successor(c.State); !found {
+		if to, found = etcd.Successor(c.Etcd); !found {
 			return cli.Refuse("can't transfer leadership, because no other voter is healthy: start k0s on another controller first")
 		}
 	}
-	from, _ := c.State.Member(c.State.Leader())
+	from, _ := c.Etcd.Member(c.Etcd.Leader())
 	return o.perform(ctx, conn, c, action{
 		name:     "transfer leadership to " + to.String(),
-		check:    func(c clusterState) error { return etcd.CanMoveLeader(c.State, to.ID) },
+		check:    func(c clusterState) error { return etcd.CanMoveLeader(c.Etcd, to.ID) },
 		question: fmt.Sprintf("Transfer leadership from %s to %s?", from, to),
 		plan:     func(clusterState) []string { return []string{transferStep(from, to)} },
 		done:     fmt.Sprintf("%s is now the leader.\n", to),
 		run: func(ctx context.Context, c clusterState) error {
-			leader, _ := c.State.Member(c.State.Leader())
+			leader, _ := c.Etcd.Member(c.Etcd.Leader())
 			return c.through(leader).MoveLeader(ctx, to)
 		},
 	})

@@ -28,12 +28,12 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 		return err
 	}
 	defer conn.close()
-	m, err := find(c.State.Members, argument)
-	if err == nil && m.Learner && c.State.Silent[m.ID] != nil {
+	m, err := find(c.Etcd.Members, argument)
+	if err == nil && m.Learner && c.Etcd.Silent[m.ID] != nil {
 		// After a learner has published its name, it can need 7 s to respond (etcd v3.6.14, publishV3 in server/etcdserver/server.go).
 		// That's longer than one poll waits, and k0s may have promoted it in the meantime.
 		c = conn.poll(ctx)
-		m, err = find(c.State.Members, argument)
+		m, err = find(c.Etcd.Members, argument)
 	}
 	if err != nil {
 		return err
@@ -42,10 +42,10 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 		fmt.Fprintf(o.Out, "%s is already a voter.\n", m)
 		return nil
 	}
-	voters := etcd.Voters(c.State.Members) + 1
+	voters := etcd.Voters(c.Etcd.Members) + 1
 	return o.perform(ctx, conn, c, action{
 		name:              "promote " + m.String(),
-		check:             func(c clusterState) error { return etcd.CanPromote(c.State, m.ID) },
+		check:             func(c clusterState) error { return etcd.CanPromote(c.Etcd, m.ID) },
 		question:          fmt.Sprintf("With %d voters, etcd %s. Promote %s?", voters, health.Tolerates(etcd.Tolerates(voters), false), m),
 		changesMembership: true,
 		plan: func(clusterState) []string {
@@ -53,8 +53,8 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 		},
 		done: fmt.Sprintf("Promoted %s. It's now a voter.\n", m),
 		run: func(ctx context.Context, c clusterState) error {
-			leader, _ := c.State.Member(c.State.Leader())
-			if c.clients[leader.ID] == nil { // only the leader knows whether the learner has caught up
+			leader, _ := c.Etcd.Member(c.Etcd.Leader())
+			if c.through(leader) == nil { // only the leader knows whether the learner has caught up
 				return fmt.Errorf("promoting %s: the leader doesn't respond: try again in a few seconds", m)
 			}
 			return c.through(leader).Promote(ctx, m)

@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -40,8 +41,8 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 		return err
 	}
 	defer conn.close()
-	m, err := find(c.State.Members, argument)
-	if errors.Is(err, errNoMember) && wasMember(c.Objects, argument) {
+	m, err := find(c.Etcd.Members, argument)
+	if errors.Is(err, errNoMember) && wasMember(c.Objects.EtcdMembers, argument) {
 		fmt.Fprintf(o.Out, "etcd has no member %s. Nothing changed.\n", argument)
 		return nil
 	}
@@ -49,18 +50,18 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 		return err
 	}
 	note := ""
-	if c.clients[m.ID] != nil {
+	if c.through(m) != nil {
 		note = fmt.Sprintf("warning: %s is running, and this only removes it from etcd. To remove the whole controller, run instead:\n"+
-			"  kubectl ha-eject %s%s", m, m.Argument(), c.Flags)
+			"  %s", m, shell.Join(c.Selection.Command("ha-eject", m.Argument())))
 	}
 	done := fmt.Sprintf("Removed %s from etcd.\n", m)
-	if name := objectOf(c.Objects, m); name != "" {
+	if name := objectOf(c.Objects.EtcdMembers, m); name != "" {
 		done += fmt.Sprintf("If its host no longer exists, also run: kubectl delete etcdmember %s\n", name)
 	}
 	return o.perform(ctx, conn, c, action{
 		name:              "remove " + m.String(),
-		check:             func(c clusterState) error { return etcd.CanRemove(c.State, m.ID) },
-		question:          removeQuestion(c.State, m),
+		check:             func(c clusterState) error { return etcd.CanRemove(c.Etcd, m.ID) },
+		question:          removeQuestion(c.Etcd, m),
 		note:              note,
 		changesMembership: true,
 		plan:              func(c clusterState) []string { return removalSteps(c, m) },
@@ -90,14 +91,14 @@ func removeQuestion(s etcd.State, m etcd.Member) string {
 // remover returns the member that receives the request to remove m: the leader, or its successor if m is the leader. In that
 // case, transfers says that leadership has to be transferred first, which avoids an election.
 func remover(c clusterState, m etcd.Member) (by etcd.Member, transfers, found bool) {
-	if c.State.Leader() == m.ID {
-		by, found = etcd.Successor(c.State, m.ID)
-		return by, found && c.clients[m.ID] != nil, found && c.clients[by.ID] != nil
+	if c.Etcd.Leader() == m.ID {
+		by, found = etcd.Successor(c.Etcd, m.ID)
+		return by, found && c.through(m) != nil, found && c.through(by) != nil
 	}
-	if by, found = c.State.Member(c.State.Leader()); !found {
-		by, found = etcd.Successor(c.State, m.ID)
+	if by, found = c.Etcd.Member(c.Etcd.Leader()); !found {
+		by, found = etcd.Successor(c.Etcd, m.ID)
 	}
-	return by, false, found && c.clients[by.ID] != nil
+	return by, false, found && c.through(by) != nil
 }
 
 func removalSteps(c clusterState, m etcd.Member) []string {

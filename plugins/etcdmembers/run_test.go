@@ -78,15 +78,15 @@ func TestRunFailsIfItFindsNoMembers(t *testing.T) {
 		want   string // part of the error
 	}{
 		"all hosts are down": {func(c *fakeCluster) { c.noAPI = true; down("10.10.0.2", "10.10.1.2", "10.10.2.2")(c) },
-			"can't reach any etcd member:\nconnecting to root@10.10.0.2:22: no route to host"},
+			"connecting to root@10.10.0.2:22: no route to host"},
 		"k0s is stopped": {func(c *fakeCluster) { c.noAPI, c.Silent = true, map[uint64]bool{0xa1: true, 0xb2: true, 0xc3: true} },
-			"root@10.10.0.2:22: connection refused"},
+			"etcd doesn't work on cp1, cp2 and cp3"},
 		"new hosts": {func(c *fakeCluster) {
 			c.noAPI = true
 			for _, h := range c.Hosts {
 				clear(h.Files)
 			}
-		}, "root@10.10.0.2:22: it isn't a controller yet"},
+		}, "no control plane yet"},
 		"no SSH, and the API is down": {func(c *fakeCluster) { c.o.SSH, c.apiErr = false, errBroken }, "broken"},
 	} {
 		t.Run(name, func(t *testing.T) {

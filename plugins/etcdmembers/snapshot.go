@@ -40,12 +40,12 @@ func (o *Options) snapshot(ctx context.Context, path string) error {
 		return err
 	}
 	defer conn.close()
-	source, err := etcd.SnapshotSource(c.State)
+	source, err := etcd.SnapshotSource(c.Etcd)
 	if err != nil {
 		return fmt.Errorf("taking a snapshot of etcd: %w", err)
 	}
 	if o.DryRun == "client" {
-		o.printPlan(fmt.Sprintf("save a snapshot of %s (%s) to %s%s", source, sizeText(c.State.Views[source.ID].Status.DBSize),
+		o.printPlan(fmt.Sprintf("save a snapshot of %s (%s) to %s%s", source, sizeText(c.Etcd.Views[source.ID].Status.DBSize),
 			path, overwrites))
 		return nil
 	}
@@ -54,6 +54,6 @@ func (o *Options) snapshot(ctx context.Context, path string) error {
 		return fmt.Errorf("%s: %w", source, err)
 	}
 	fmt.Fprintf(o.Out, "Saved a snapshot of %s to %s: %s, etcd %s, SHA-256 %x (verified)\n", source, path, sizeText(saved.Size),
-		c.State.Views[source.ID].Status.Version, saved.SHA256)
+		c.Etcd.Views[source.ID].Status.Version, saved.SHA256)
 	return nil
 }

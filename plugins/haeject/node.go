@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // annotatedBy is the value of kube.DrainAnnotation during a removal.
-const annotatedBy = "kubectl ha-eject"
+const annotatedBy = health.EjectMark
 
 // annotate tells the syncer to drain the controller as well. The controller then stays drained even if this command is killed. The
 // annotation is on the EtcdMember, because workers can't change that object.

@@ -34,7 +34,9 @@ func TestCheckListsEveryProblem(t *testing.T) {
 	}
 	const want = `preflight found 4 problems; nothing was changed:
   - connecting to root@10.10.1.2:22: no route to host
-  - root@10.10.20.2:22: its clock is off by 1m0s compared with root@10.10.4.10:22: synchronize the clocks (chrony, systemd-timesyncd)
+  - the clock is wrong on 10.10.20.2
+    10.10.20.2 is off by 1m0s compared with 10.10.4.10.
+    Synchronize the clocks, for example with chrony or systemd-timesyncd.
   - ops@10.10.2.2:22: port 6443, which k0s needs, is in use by nginx: stop it
   - root@10.10.4.10:22: package "haproxy" isn't available: add a repository that has it, or install it manually`
 	if err == nil || err.Error() != want {

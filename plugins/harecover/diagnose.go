@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -163,7 +164,7 @@ func (d diagnosis) survivor(flags string) (int, error) {
 	name := d.candidates[i].name
 	if d.candidates[i].formed() {
 		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the former members have a quorum "+
-			"of their own on %s: power off the hosts whose data you don't want, and try again", name, cli.List(rivals))
+			"of their own on %s: power off the hosts whose data you don't want, and try again", name, health.List(rivals))
 	}
 	return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers have "+
 		"their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: kubectl ha-eject %s%s",

@@ -2,7 +2,6 @@ package harecover
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +13,8 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -75,7 +76,7 @@ func (o *Options) recover(ctx context.Context) error {
 			printKept(o.Out, keptData(ctx, op.ControlPlane.Controllers))
 			return o.join(ctx, op, joining)
 		}
-		o.explain(op, d)
+		o.explain(ctx, op)
 		op.ReleaseLeftoverLease(ctx)
 		return nil
 	}
@@ -117,21 +118,11 @@ func (o *Options) join(ctx context.Context, recovered *operation.Operation, join
 }
 
 // explain prints why there's nothing to recover, and what to do instead.
-func (o *Options) explain(op *operation.Operation, d diagnosis) {
+func (o *Options) explain(ctx context.Context, op *operation.Operation) {
 	fmt.Fprintln(o.Out, "etcd has its quorum, so there's nothing to recover. Nothing changed.")
-	members := health.Members{State: d.state, ObjectsErr: errors.New("not needed"), Flags: o.WithClusterFlags("")}
-	for _, problem := range members.Problems() {
-		fmt.Fprintln(o.Out, problem)
-	}
-	if left := names(d.candidates, func(c candidate) bool { return c.note.Survivor != 0 }); len(left) > 0 {
-		fmt.Fprintf(o.Out, "A recovery was interrupted on %s. To start k0s again, and to repair the load balancer, run:\n  %s\n",
-			cli.List(left), o.WithClusterFlags("kubectl ha-init"))
-	}
-	for _, m := range op.ControlPlane.Controllers {
-		if !slices.ContainsFunc(d.state.Members, m.Runs) {
-			fmt.Fprintf(o.Out, "%s isn't a member. To add it, run:\n  %s\n", m.Name(), o.WithClusterFlags("kubectl ha-join"))
-		}
-	}
+	s := op.ControlPlane.Observe(ctx, func(*kube.Cluster) {})
+	s.Selection = o.Selection()
+	cli.PrintFindings(o.Out, health.Diagnose(s).Findings, report.NewPainter(o.Out))
 }
 
 // confirm shows the findings and what the command is going to do, and asks for confirmation. For each unreachable controller that could be part

@@ -20,7 +20,7 @@ import (
 type Options struct {
 	operation.Options
 
-	Output   string        // table, json or yaml
+	Output   string        // one of outputs
 	Watch    bool          // refresh until interrupted
 	Interval time.Duration // between refreshes
 	Wait     time.Duration // how long to wait until everything is healthy; 0 checks once
@@ -32,12 +32,12 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 	return o
 }
 
-func outputs() []string { return []string{"table", "json", "yaml"} }
+func outputs() []string { return []string{"table", "json", "yaml", "snapshot"} }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddClusterFlags(flags)
 	o.AddDiscovery(flags)
-	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, json or yaml")
+	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, json or yaml; snapshot prints everything that was observed, for a bug report")
 	flags.BoolVarP(&o.Watch, "watch", "w", false, "refresh until interrupted")
 	flags.DurationVar(&o.Interval, "interval", o.Interval, "time between checks with --watch and --wait")
 	flags.DurationVar(&o.Wait, "wait", 0, "wait until everything is healthy, but no longer than this, such as 10m")
@@ -69,23 +69,27 @@ func (o *Options) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	began := time.Now()
 	for {
-		rows, err := o.check(ctx)
+		snapshot, err := o.observe(ctx)
+		var unhealthy error
+		if err == nil {
+			unhealthy = verdict(health.Diagnose(snapshot).Findings)
+		}
 		switch {
 		case ctx.Err() != nil && o.Watch:
 			return nil // an interrupt is the normal way to end it
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case !o.Watch && (err != nil || verdict(rows) == nil || time.Since(began) >= o.Wait):
+		case !o.Watch && (err != nil || unhealthy == nil || time.Since(began) >= o.Wait):
 			if err == nil {
 				screen.Clear()
-				err = errors.Join(o.print(o.Out, rows, paint), verdict(rows))
+				err = errors.Join(o.print(o.Out, snapshot, paint), unhealthy)
 			}
 			return err
 		}
 		var text strings.Builder
 		if err != nil {
 			fmt.Fprintf(&text, "%s %v\n", paint.Bad("error:"), err)
-		} else if err := o.print(&text, rows, paint); err != nil {
+		} else if err := o.print(&text, snapshot, paint); err != nil {
 			return err
 		}
 		if o.Watch || screen.Replaces() {
@@ -96,13 +100,4 @@ func (o *Options) Run(ctx context.Context) error {
 		case <-ticker.C:
 		}
 	}
-}
-
-// check collects the state of the control plane, and returns the health of each part.
-func (o *Options) check(ctx context.Context) ([]health.Row, error) {
-	s, err := o.collect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.rows(time.Now()), nil
 }

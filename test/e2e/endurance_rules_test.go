@@ -145,20 +145,15 @@ func (r *round) withinRecoveryTime(condition func(context.Context) error) error 
 func (r *round) awaitStatus(broken *lab.Host) error {
 	return r.withinRecoveryTime(func(ctx context.Context) error {
 		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--timeout=10s")
-		var status struct{ Checks []health.Row }
+		var status struct{ Findings health.Findings }
 		if err := json.Unmarshal([]byte(run.stdout), &status); err != nil {
 			return fmt.Errorf("%w: %s", err, run.stderr)
 		}
 		var errs []error
-		for _, row := range status.Checks {
-			if broken != nil && row.ID == "settings" { // the file may have been edited for ha-update
-				continue
-			}
-			innocent := broken == nil || row.ID == "load-balancers" && !slices.Contains(balancers, broken.Name())
-			for _, text := range slices.Concat(row.Problems, row.Unchecked) {
-				if innocent || !mentions(text, broken) {
-					errs = append(errs, errors.New(text))
-				}
+		for _, f := range status.Findings.Of(health.Problem, health.Unknown) {
+			edited := f.ID == health.SettingsDiffer // for ha-update
+			if broken == nil || !edited && !mentions(f.Message, broken) {
+				errs = append(errs, f)
 			}
 		}
 		if broken != nil && run.code == 0 {

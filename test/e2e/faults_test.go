@@ -115,7 +115,7 @@ func (s *site) faultsRefused() {
 	if err := s.host("cp6").ShiftClock(s.t.Context(), time.Minute); err != nil {
 		s.t.Fatal(err)
 	}
-	joinSays("its clock is off by")
+	joinSays("the clock is wrong")
 	if err := s.host("cp6").ShiftClock(s.t.Context(), 0); err != nil {
 		s.t.Fatal(err)
 	}

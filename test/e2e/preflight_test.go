@@ -34,7 +34,7 @@ func TestPreflightReportsEverythingAtOnceAndChangesNothing(t *testing.T) {
 		`10\.\d+\.7\.2.*accepts none of the keys`,
 		`10\.\d+\.20\.2.*key.*(changed|another)`,
 		`10\.\d+\.3\.2:22: port 6443, which k0s needs, is in use by socat`,
-		`10\.\d+\.5\.2:22: its clock is off by (1m0s|59s|1m1s)`,
+		`cp5 is off by (1m0s|59s|1m1s)`,
 		`package "haproxy"`,
 	})
 }

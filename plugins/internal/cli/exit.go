@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -73,6 +74,8 @@ func temporary(err error) bool {
 	switch e := err.(type) { //nolint:errorlint // it looks at every error in the tree
 	case *host.UnreachableError, *host.LockedError, *kube.OperationHeldError, *kube.OutdatedError:
 		return true
+	case health.Finding:
+		return e.Temporary()
 	case interface{ Unwrap() error }:
 		return temporary(e.Unwrap())
 	case interface{ Unwrap() []error }:

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 
@@ -40,4 +42,21 @@ func filterTexts(out io.Writer, value any) any {
 		}
 	}
 	return value
+}
+
+// PrintJSON writes any value as indented JSON.
+func PrintJSON(out io.Writer, value any) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.UseNumber() // the IDs of etcd's members need 64 bits
+	var fields any
+	if err := decoder.Decode(&fields); err != nil {
+		return err
+	}
+	encoder := json.NewEncoder(report.Unfiltered(out))
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(filterTexts(out, fields))
 }

@@ -123,7 +123,4 @@ func TestUnlistedMembersHaveTheSameKeys(t *testing.T) {
 	if len(s.Views) != 2 || len(s.Silent) > 0 {
 		t.Errorf("got %+v", s)
 	}
-	if m := cp.Membership(t.Context(), s, nil); len(m.Unlisted) != 1 || m.Unlisted[0].Name != "cp9" {
-		t.Errorf("got %+v", m)
-	}
 }

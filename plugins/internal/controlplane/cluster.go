@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,23 +28,21 @@ func (cp *ControlPlane) reference() *Controller {
 	return best
 }
 
+// MainCA returns the fingerprint of the CA that most controllers have. It's empty if none belongs to a cluster.
+func (cp *ControlPlane) MainCA() string {
+	if reference := cp.reference(); reference != nil {
+		return reference.CA
+	}
+	return ""
+}
+
 // isForeign reports whether a host belongs to another cluster than most controllers.
 func (cp *ControlPlane) isForeign(m *Controller) bool {
-	reference := cp.reference()
-	return m.BelongsToCluster() && reference != nil && m.CA != reference.CA
+	return m.BelongsToCluster() && m.CA != cmp.Or(cp.MainCA(), m.CA)
 }
 
 func (cp *ControlPlane) foreign() []*Controller {
 	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool { return !cp.isForeign(m) })
-}
-
-// ExcludeOthers excludes controllers that belong to another cluster than most of them, and returns them.
-func (cp *ControlPlane) ExcludeOthers() []*Controller {
-	others := cp.foreign()
-	for _, m := range others {
-		cp.Exclude(m.Entry)
-	}
-	return others
 }
 
 // CheckCluster returns a cli.RefusedError if the controllers belong to different clusters. It doesn't say which host is

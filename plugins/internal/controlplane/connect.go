@@ -153,7 +153,7 @@ const etcdTimeout = 5 * time.Second
 
 // ask asks the etcd on a host for its view.
 func (cp *ControlPlane) ask(ctx context.Context, m *Controller) (etcd.View, error) {
-	return etcd.Ask(ctx, cp.EtcdTimeout, &m.etcd, func(ctx context.Context) (Etcd, error) { return cp.connect.Etcd(ctx, m) })
+	return etcd.Ask(ctx, cp.Patience, &m.etcd, func(ctx context.Context) (Etcd, error) { return cp.connect.Etcd(ctx, m) })
 }
 
 func (m *Controller) closeEtcd() error {

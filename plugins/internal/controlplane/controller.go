@@ -27,15 +27,16 @@ type Controller struct {
 	Voter    bool          // it's a voting member of etcd
 	Note     *k0s.Note     // from an interrupted recovery or restore; nil if there's none
 
-	wanted   config.K0s    // from the cluster file
-	apiReady bool          // its API server is ready, although the host is unreachable
-	leftOut  bool          // it isn't part of this run
-	leftover bool          // a failed join left its data and its token there
-	newcomer bool          // it joins as a new member, with a token
-	etcd     Etcd          // client for its etcd member; nil until it's needed
-	member   uint64        // etcd member ID that its etcd reported; 0 until then
-	asked    chan struct{} // closed when k0s has responded or timed out; nil if it wasn't asked
-	answer   *k0s.Status   // nil if k0s didn't respond; read it through Status
+	configErr error         // why its k0s.yaml is invalid
+	wanted    config.K0s    // from the cluster file
+	apiReady  bool          // its API server is ready, although the host is unreachable
+	leftOut   bool          // it isn't part of this run
+	leftover  bool          // a failed join left its data and its token there
+	newcomer  bool          // it joins as a new member, with a token
+	etcd      Etcd          // client for its etcd member; nil until it's needed
+	member    uint64        // etcd member ID that its etcd reported; 0 until then
+	asked     chan struct{} // closed when k0s has responded or timed out; nil if it wasn't asked
+	answer    *k0s.Status   // nil if k0s didn't respond; read it through Status
 }
 
 func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc, inspectRole func(*Controller, context.Context) error) {
@@ -51,6 +52,11 @@ func (m *Controller) inspectK0s(ctx context.Context) error {
 	if m.Facts.K0sVersion != "" && m.Active() {
 		m.askStatus(ctx)
 	}
+	return m.identify(ctx)
+}
+
+// identify finds out which cluster the host belongs to, its address there, its configuration, and what data it has.
+func (m *Controller) identify(ctx context.Context) error {
 	return askAll(ctx, m.ReadConfig, m.readAddress, m.findEtcdData, func(ctx context.Context) error {
 		if err := m.readCA(ctx); err != nil {
 			return err
@@ -67,14 +73,6 @@ func (m *Controller) ReadNote(ctx context.Context) (err error) {
 	return err
 }
 
-// identify finds out which cluster the host belongs to, its address there, and its configuration.
-func (m *Controller) identify(ctx context.Context) error {
-	return askAll(ctx, m.readCA, m.readAddress, func(ctx context.Context) error {
-		_ = m.ReadConfig(ctx) // k0s keeps running if the file is invalid, which then counts as a missing one
-		return nil
-	})
-}
-
 func askAll(ctx context.Context, questions ...func(context.Context) error) error {
 	return host.Each(ctx, questions, len(questions), func(ctx context.Context, ask func(context.Context) error) error {
 		return ask(ctx)
@@ -87,11 +85,8 @@ func (m *Controller) ReadConfig(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err == nil {
-		m.Config, err = config.ParseObject(data)
-		if err != nil {
-			err = fmt.Errorf("reading %s: %w", k0s.ConfigPath, err)
-		}
+	if err == nil { // k0s keeps running if the file is invalid
+		m.Config, m.configErr = config.ParseObject(data)
 	}
 	return err
 }

@@ -35,8 +35,8 @@ type ControlPlane struct {
 	Override func(config.Connection) config.Connection
 	// Discovery is nil if there's a cluster file.
 	Discovery *Discovery
-	// EtcdTimeout is how long an etcd member may take to respond before it counts as unreachable.
-	EtcdTimeout time.Duration
+	// Patience is how long a host, an etcd member or an API server may take to respond before it counts as unreachable.
+	Patience time.Duration
 
 	connect       Connectors
 	api           *api          // nil until the seed runs
@@ -47,7 +47,7 @@ type ControlPlane struct {
 
 // New returns the control plane of a cluster file. The state of its controllers isn't known yet.
 func New(settings *machine.Settings, file *config.File, connect Connectors) *ControlPlane {
-	cp := &ControlPlane{Settings: settings, File: file, EtcdTimeout: etcdTimeout, connect: connect}
+	cp := &ControlPlane{Settings: settings, File: file, Patience: etcdTimeout, connect: connect}
 	for _, h := range file.Cluster.Controllers() {
 		m := &Controller{Machine: &machine.Machine{Entry: h}, wanted: file.Cluster.K0s}
 		cp.Controllers = append(cp.Controllers, m)
@@ -97,7 +97,7 @@ func likeSeed(m, seed *machine.Machine) netip.Addr {
 	return m.Address
 }
 
-// Connect connects to all controllers, and only collects what Poll and Health need. Inspect takes a second longer.
+// Connect connects to all controllers, and only collects what Poll and Observe need. Inspect takes a second longer.
 func (cp *ControlPlane) Connect(ctx context.Context) { cp.inspectEach(ctx, (*Controller).identify) }
 
 func (cp *ControlPlane) inspectEach(ctx context.Context, inspectRole func(*Controller, context.Context) error) {

@@ -308,7 +308,7 @@ func TestSaveHosts(t *testing.T) {
 	}
 }
 
-func TestHealthDoesNotWaitForAnAPIServerThatHangs(t *testing.T) {
+func TestObserveDoesNotWaitForAnAPIServerThatHangs(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2", "10.10.1.2")
 	hanging, healthy := w.Hosts["10.10.0.2"], w.Hosts["10.10.1.2"]
@@ -318,7 +318,9 @@ func TestHealthDoesNotWaitForAnAPIServerThatHangs(t *testing.T) {
 	defer cancel()
 	hanging.Dial = func(string, string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
 	err := errors.New("no API server was used")
-	inspect(t, w, etcdtest.New(), nil).Health(ctx, func(k *kube.Cluster) { err = k.Ready(ctx); cancel() })
+	cp := inspect(t, w, etcdtest.New(), nil)
+	cp.connect.API = ConnectThrough(nil).API
+	cp.Observe(ctx, func(k *kube.Cluster) { err = k.Ready(ctx); cancel() })
 	if err != nil {
 		t.Error(err)
 	}

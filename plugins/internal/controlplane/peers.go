@@ -174,8 +174,8 @@ func (m *Controller) Stop(ctx context.Context) error {
 	return m.Machine.Stop(ctx)
 }
 
-// AddressHealth returns the health of a virtual address that moves between the controllers.
-func (cp *ControlPlane) AddressHealth(ctx context.Context) health.Row {
+// ObserveAddress returns the state of a virtual address that moves between the controllers.
+func (cp *ControlPlane) ObserveAddress(ctx context.Context) *health.VirtualAddress {
 	var holders, unreachable []string
 	for _, m := range cp.Holders(ctx) {
 		holders = append(holders, m.Name())
@@ -191,7 +191,7 @@ func (cp *ControlPlane) AddressHealth(ctx context.Context) health.Row {
 	if lb.CPLB {
 		by = health.K0sKeepalived
 	}
-	return health.VirtualAddress(lb.Address, holders, unreachable, by)
+	return &health.VirtualAddress{Address: lb.Address, Holders: holders, Unreachable: unreachable, By: by}
 }
 
 // Holders returns the controllers that have the load balancer's address now.

@@ -42,7 +42,7 @@ func (cp *ControlPlane) ReadyMembers(members []etcd.Member) []etcd.Member {
 func (cp *ControlPlane) Ask(ctx context.Context, controllers []*Controller) (etcd.State, map[uint64]Etcd, error) {
 	var hosts []*Controller
 	for _, m := range controllers {
-		if m.Inspected && (m.BelongsToCluster() || m.Voter) && !slices.Contains(hosts, m) {
+		if m.Inspected && (m.BelongsToCluster() || m.Voter) && !cp.isForeign(m) && !slices.Contains(hosts, m) {
 			hosts = append(hosts, m)
 		}
 	}

@@ -3,7 +3,6 @@ package controlplane
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -127,19 +126,12 @@ func (cp *ControlPlane) awaitComponents(m *Controller) step.Step {
 
 // checkComponents returns an error if a component doesn't listen on its port.
 func (m *Controller) checkComponents(ctx context.Context) error {
-	const maxName = 15 // Linux shortens the names of processes
 	facts, err := m.Conn.Facts(ctx)
 	if err != nil {
 		return err
 	}
-	listening := slices.Collect(maps.Values(facts.ListeningTCP))
-	for _, name := range []string{"kube-controller-manager", "kube-scheduler"} {
-		if !m.Status().Disables(name) && !slices.Contains(listening, name[:min(len(name), maxName)]) {
-			return fmt.Errorf("%s hasn't started yet", name)
-		}
-	}
-	if _, listens := facts.ListeningTCP[m.Config.KonnectivityPort()]; !listens && !m.Status().Disables(Konnectivity) {
-		return fmt.Errorf("%s hasn't started yet", Konnectivity)
+	if _, missing := m.components(facts); len(missing) > 0 {
+		return fmt.Errorf("%s hasn't started yet", missing[0])
 	}
 	return nil
 }

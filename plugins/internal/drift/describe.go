@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
 // Change is a setting that differs from the cluster file.
@@ -48,7 +48,7 @@ func Names(updates []*Update) string {
 	for i, u := range updates {
 		names[i] = u.Name()
 	}
-	return cli.List(names)
+	return health.List(names)
 }
 
 // Table returns a heading, followed by one line for each change.

@@ -57,7 +57,7 @@ func Changed(updates []*Update) []*Update {
 func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) (*Drift, error) {
 	d := &Drift{}
 	for _, m := range cp.Controllers {
-		if !m.New {
+		if !m.New && m.CA == cp.MainCA() {
 			d.Controllers = append(d.Controllers, &Update{
 				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags(m)...), Controller: m, Config: cp.DesiredConfig(m),
 			})

@@ -2,6 +2,8 @@ package loadbalancer
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -68,7 +70,7 @@ func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []hap
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		t.found(string(certificate.Raw))
+		t.found(fmt.Sprintf("%.8x", sha256.Sum256(certificate.Raw)))
 		return nil
 	})
 	return f

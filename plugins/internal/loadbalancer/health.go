@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,13 +19,13 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	var mu sync.Mutex
 	var list []health.LoadBalancer
 	for _, h := range withoutFailed(lb.Unreachable) {
-		list = append(list, health.LoadBalancer{Host: h.Entry.Conn.String(), Err: h.Problem})
+		list = append(list, health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, nil, h.Problem)})
 	}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		state, err := lb.client(h, true).Current(ctx)
-		b := health.LoadBalancer{Host: h.Conn.Name(), Err: h.At(err), Expires: lb.certificateEnd(ctx, h)}
+		b := health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, h.Facts, h.At(err))}
 		if err == nil {
-			b.Running = state.Running
+			b.Running, b.Expires = state.Running, lb.certificateEnd(ctx, h)
 		}
 		if err == nil && state.HasBlock && state.Runtime != nil {
 			b.Backends, b.Servers = state.Spec.BackendNames(), state.Runtime.Servers
@@ -37,20 +38,21 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		list = append(list, b)
 		return nil
 	})
+	slices.SortFunc(list, func(a, b health.LoadBalancer) int { return strings.Compare(a.Name, b.Name) })
 	return list
 }
 
-// AddressHealth returns the health of the virtual address. If there's none, virtual is false.
-func (lb *LoadBalancer) AddressHealth(ctx context.Context) (row health.Row, virtual bool) {
+// ObserveAddress returns the state of the virtual address, or nil if there's none.
+func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddress {
 	address := lb.VirtualAddress()
 	if !address.IsValid() {
-		return row, false
+		return nil
 	}
 	var unreachable []string
 	for _, h := range withoutFailed(lb.Unreachable) {
 		unreachable = append(unreachable, h.Entry.Conn.String())
 	}
-	return health.VirtualAddress(address.String(), lb.Holders(ctx), unreachable, health.BalancersKeepalived), true
+	return &health.VirtualAddress{Address: address.String(), Holders: lb.Holders(ctx), Unreachable: unreachable}
 }
 
 // Reach requests /readyz at the address that clients use, with the credentials of a client for the same API. If this machine can't

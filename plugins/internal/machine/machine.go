@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -174,13 +173,6 @@ func (m *Machine) RestartK0s(ctx context.Context) error {
 	}
 	m.Restarted = time.Now().Add(m.Facts.ClockOffset)
 	return nil
-}
-
-// Health returns the state of a host from its facts.
-func Health(name string, facts *host.Facts) health.MachineState {
-	return health.MachineState{
-		Name: name, ClockOffset: facts.ClockOffset, ClockOffsetError: facts.ClockOffsetError, DiskFree: facts.DiskFreeData,
-	}
 }
 
 // At adds the host to an error that doesn't name it yet.

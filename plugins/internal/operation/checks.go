@@ -82,14 +82,14 @@ func sameHost(a, b *host.Facts) bool {
 
 // checkClocks compares the clocks of all hosts.
 func (op *Operation) checkClocks() []error {
-	var machines []health.MachineState
+	var hosts []health.Host
 	for _, m := range op.Hosts() {
-		machines = append(machines, machine.Health(m.Conn.Name(), m.Facts))
+		hosts = append(hosts, m.Observed())
 	}
 	for _, h := range op.LoadBalancer.Hosts {
-		machines = append(machines, machine.Health(h.Conn.Name(), h.Facts))
+		hosts = append(hosts, machine.Observed(h.Entry.Conn, h.Facts, nil))
 	}
-	return health.CheckClocks(machines)
+	return health.CheckClocks(hosts).Errors()
 }
 
 // checkPorts returns an error for each process that uses a port of k0s or HAProxy.

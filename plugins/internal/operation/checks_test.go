@@ -50,12 +50,12 @@ func TestCheckClocks(t *testing.T) {
 		"equal":                                 {[]time.Duration{0, 0, 0, 0, 0}, 0, nil},
 		"only this machine's clock is wrong":    {[]time.Duration{time.Hour, time.Hour, time.Hour, time.Hour, time.Hour}, 0, nil},
 		"small differences":                     {[]time.Duration{0, time.Second, -time.Second, 4 * time.Second, 0}, 0, nil},
-		"one is ahead":                          {[]time.Duration{0, time.Minute, 0, 0, 0}, 0, []string{"root@10.10.1.2:22: its clock is off by 1m0s"}},
-		"one is behind":                         {[]time.Duration{0, 0, 0, 0, -time.Minute}, 0, []string{"root@10.10.4.10:22: its clock is off by 1m0s"}},
-		"two are wrong":                         {[]time.Duration{-time.Minute, time.Minute, 0, 0, 0}, 0, []string{"10.10.0.2", "10.10.1.2"}},
+		"one is ahead":                          {[]time.Duration{0, time.Minute, 0, 0, 0}, 0, []string{"cp2 is off by 1m0s"}},
+		"one is behind":                         {[]time.Duration{0, 0, 0, 0, -time.Minute}, 0, []string{"10.10.4.10 is off by 1m0s"}},
+		"two are wrong":                         {[]time.Duration{-time.Minute, time.Minute, 0, 0, 0}, 0, []string{"cp1 and cp2"}},
 		"measurement isn't accurate enough":     {[]time.Duration{0, 6 * time.Second, 0, 0, 0}, time.Second, nil},
-		"inaccurate measurement, but far apart": {[]time.Duration{0, time.Minute, 0, 0, 0}, time.Second, []string{"10.10.1.2"}},
-		"centuries apart":                       {[]time.Duration{0, 1 << 62, 0, 0, -(1 << 61)}, 0, []string{"10.10.1.2", "10.10.4.10"}},
+		"inaccurate measurement, but far apart": {[]time.Duration{0, time.Minute, 0, 0, 0}, time.Second, []string{"cp2"}},
+		"centuries apart":                       {[]time.Duration{0, 1 << 62, 0, 0, -(1 << 61)}, 0, []string{"cp2 and 10.10.4.10"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)

@@ -62,21 +62,17 @@ func (f *DiscoveryFlags) AddFlags(flags *pflag.FlagSet) {
 	flags.AddFlagSet(f.defined)
 }
 
-// Selection returns the flags that the user selected the cluster with, such as " -f cluster.yaml --ssh-user ops". Append
-// them to commands that you suggest, so that they don't run on another cluster.
-func (f *DiscoveryFlags) Selection(file string) string {
-	var selection strings.Builder
-	if file != "" {
-		selection.WriteString(" -f " + shell.Word(file))
-	}
-	if f.defined != nil {
+// changed returns the flags that the user has set, each followed by its value.
+func (f *DiscoveryFlags) changed() []string {
+	var words []string
+	if f != nil && f.defined != nil {
 		f.defined.VisitAll(func(flag *pflag.Flag) {
 			if flag.Changed {
-				selection.WriteString(" --" + flag.Name + " " + shell.Word(flag.Value.String()))
+				words = append(words, "--"+flag.Name, flag.Value.String())
 			}
 		})
 	}
-	return selection.String()
+	return words
 }
 
 // Validate checks the values of the flags.

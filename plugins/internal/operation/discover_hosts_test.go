@@ -230,7 +230,7 @@ func TestSelectionRepeatsTheFlagsThatSelectTheCluster(t *testing.T) {
 		if err := flags.Parse(strings.Fields(line)); err != nil {
 			t.Fatal(err)
 		}
-		if got := f.Selection(file); got != want {
+		if got := (&Options{File: file, Discovery: &f}).WithClusterFlags(""); got != want {
 			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}

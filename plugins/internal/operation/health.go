@@ -13,7 +13,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -65,7 +64,7 @@ func (op *Operation) Health() []Check {
 }
 
 func (op *Operation) checkAddress(ctx context.Context) (string, error) {
-	row, _ := op.LoadBalancer.AddressHealth(ctx)
+	row := op.LoadBalancer.ObserveAddress(ctx).Row()
 	if row.Err() != nil && len(op.LoadBalancer.Holders(ctx)) == 0 {
 		if name := op.LoadBalancer.Returned(ctx); name != "" { // CheckAPI finds out whether the address works
 			return "may be on " + name + ", which is back", nil
@@ -77,19 +76,13 @@ func (op *Operation) checkAddress(ctx context.Context) (string, error) {
 func (op *Operation) checkMembers(ctx context.Context) (string, error) {
 	s, _ := op.ControlPlane.Poll(ctx)
 	ready := op.ControlPlane.ReadyMembers(s.Members)
-	for _, member := range s.Members {
-		if err := s.Problem(member); errors.Is(err, host.ErrDisconnected) && !member.In(ready) {
-			return "", err // it ends the wait, but the row would only keep its text
-		}
-	}
-	row := health.Etcd(health.Members{State: s, ObjectsErr: errors.New("k0s creates them later"), Ready: ready, Flags: op.Options.WithClusterFlags("")})
-	errs := []error{row.Err()}
+	errs := []error{etcd.CanGrow(s, func(member etcd.Member) bool { return member.In(ready) })}
 	for _, m := range op.ControlPlane.Controllers {
 		if member, found := etcd.ByAddress(s.Members, m.Address); !found || member.Idle() {
 			errs = append(errs, fmt.Errorf("%s isn't an etcd voter", m.Name()))
 		}
 	}
-	return row.Summary, errors.Join(errs...)
+	return health.Etcd(s, ready...).Summary, errors.Join(errs...)
 }
 
 // DescribeVoters describes how many voters etcd has, and how many failures it tolerates if all of them are healthy.
@@ -123,7 +116,7 @@ func (op *Operation) checkNodes(ctx context.Context) (string, error) {
 		n.Ready = n.Ready || n.NoNetwork && needsNetwork
 		expected = append(expected, n)
 	}
-	row := health.Nodes(expected, nil)
+	row := health.Nodes(expected, op.Options.Selection())
 	if needsNetwork && row.Err() == nil {
 		return "waiting for a network plugin", nil
 	}
@@ -150,7 +143,7 @@ func (op *Operation) CheckAPI(ctx context.Context) (string, error) {
 func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
 	if lb := op.LoadBalancer.Config; lb.CPLB || lb.OnControllers {
 		return Check{"virtual address", func(ctx context.Context) (string, error) {
-			row := op.ControlPlane.AddressHealth(ctx)
+			row := op.ControlPlane.ObserveAddress(ctx).Row()
 			return row.Summary, row.Err()
 		}}
 	}
@@ -182,7 +175,7 @@ func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
 		for i := range balancers {
 			balancers[i].Expires = time.Time{} // only ha-init issues certificates, so this isn't a problem of this run
 		}
-		row := health.LoadBalancers(balancers, list, time.Now(), op.Options.File)
+		row := health.LoadBalancers(balancers, list, time.Now(), op.Options.Selection())
 		return row.Summary, row.Err()
 	}}
 }

@@ -115,16 +115,10 @@ func New(o *Options, command string, settings *machine.Settings, connect control
 
 // Inspect connects to all hosts and collects their state.
 func (op *Operation) Inspect(ctx context.Context) error {
-	workers := op.Options.Cluster.Cluster.Workers() // inspecting a controller can set its role
-	var inspecting sync.WaitGroup
-	inspecting.Go(func() { op.ControlPlane.Inspect(ctx) })
-	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
-	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
-	inspecting.Wait()
+	op.connectHosts(ctx, op.ControlPlane.Inspect)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
 	if err := op.ControlPlane.CheckCluster(); err != nil {
 		return err
 	}
@@ -134,6 +128,22 @@ func (op *Operation) Inspect(ctx context.Context) error {
 	op.LoadBalancer.Locate(ctx, op.ControlPlane)
 	op.copyKubeletDirs()
 	return op.checkKubeconfig(ctx)
+}
+
+// Identify connects to all hosts, and only collects what Observe needs. Unlike Inspect, it accepts any state.
+func (op *Operation) Identify(ctx context.Context) {
+	op.connectHosts(ctx, op.ControlPlane.Connect)
+	op.LoadBalancer.Locate(ctx, op.ControlPlane)
+}
+
+func (op *Operation) connectHosts(ctx context.Context, controllers func(context.Context)) {
+	workers := op.Options.Cluster.Cluster.Workers() // inspecting a controller can set its role
+	var inspecting sync.WaitGroup
+	inspecting.Go(func() { controllers(ctx) })
+	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
+	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
+	inspecting.Wait()
+	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
 }
 
 // InspectWorkers connects to workers, which replace those that the operation had.

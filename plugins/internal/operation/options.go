@@ -11,8 +11,10 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -95,13 +97,18 @@ func (o *Options) AddDiscovery(flags *pflag.FlagSet) {
 	}
 }
 
+// Selection returns how the user has selected the cluster, for suggested commands.
+func (o *Options) Selection() health.Selection {
+	return health.Selection{File: o.File, Flags: o.Discovery.changed(), Balancers: o.LoadBalancers}
+}
+
 // WithClusterFlags appends the flags to a command that select the same cluster.
 func (o *Options) WithClusterFlags(command string) string {
-	selected := o.Discovery
-	if selected == nil {
-		selected = new(DiscoveryFlags)
+	flags := o.Discovery.changed()
+	if o.File != "" {
+		flags = append([]string{"-f", o.File}, flags...)
 	}
-	return command + selected.Selection(o.File)
+	return strings.TrimRight(command+" "+shell.Join(flags), " ")
 }
 
 // AddK0sBinary adds the flag --k0s-binary, for commands that add hosts.

@@ -67,7 +67,7 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 		if n.NoNetwork && op.ControlPlane.NeedsNetwork(nodes) {
 			return nil
 		}
-		return health.Nodes([]kube.Node{n}, nil).Err()
+		return health.Nodes([]kube.Node{n}, op.Options.Selection()).Err()
 	}
 	awaited := func() []*machine.Machine {
 		return slices.DeleteFunc(machine.Working(op.Workers), func(m *machine.Machine) bool { return m.Tolerated })
@@ -128,7 +128,7 @@ func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 		case wasDown(m) && m.Failure != nil:
 			list = append(list, fmt.Sprintf("%v\nOnce that's fixed, run the same command again.", m.Failure))
 		case m.Failure == nil && !n.Ready && !(n.NoNetwork && needsNetwork):
-			list = append(list, health.Nodes([]kube.Node{n}, nil).Problems...)
+			list = append(list, health.Nodes([]kube.Node{n}, op.Options.Selection()).Err().Error())
 		}
 	}
 	if needsNetwork {

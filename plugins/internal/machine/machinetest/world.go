@@ -127,6 +127,7 @@ func (w *World) ControlPlane(addresses ...string) {
 		h := w.Hosts[address]
 		h.State.K0sVersion, h.State.K0sPath = "v1.36.3+k0s.2", k0s.DefaultBinary
 		h.State.Services[k0s.ControllerService] = "active"
+		h.State.ListeningTCP = map[int]string{8132: "konnectivity-se", 10257: "kube-controller", 10259: "kube-scheduler"}
 		h.Files["/var/lib/k0s/pki/ca.crt"] = CA
 		h.Files["/var/lib/k0s/etcd/member/snap/db"] = ""
 		h.Files[k0s.ConfigPath] = "spec: {api: {address: " + address + ", externalAddress: 10.10.4.10}}\n"

@@ -1,0 +1,68 @@
+package health
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// RenewBefore is the remaining validity below which there's a warning about a certificate.
+const RenewBefore = 30 * 24 * time.Hour
+
+// firstToExpire returns the certificate of a CA, or another one, that expires first.
+func firstToExpire(certificates []k0s.Certificate, authority bool) (first k0s.Certificate, found bool) {
+	for _, c := range certificates {
+		if c.Authority == authority && (!found || c.Expires.Before(first.Expires)) {
+			first, found = c, true
+		}
+	}
+	return first, found
+}
+
+// expiring returns the findings about a controller's certificates, the CA's first. A wrong clock doesn't cause any.
+func (d *diagnosis) expiring(c Controller) Findings {
+	var findings Findings
+	if ca, found := firstToExpire(c.Certificates, true); found && ca.Expires.Sub(d.Now()) < RenewBefore {
+		f := finding(CAExpiring, Warning, c.Name, "a CA expires soon on "+theHosts)
+		if ca.Expires.Before(d.Now()) {
+			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts)
+		}
+		findings.add(f.detail(d.expiryOf(ca)).fix(
+			byHand("k0s doesn't renew CAs. Replace it on all controllers: https://docs.k0sproject.io/stable/troubleshooting/"+
+				"certificate-authorities/"),
+			d.command("", "ha-update", "--restart")))
+	}
+	if first, found := firstToExpire(c.Certificates, false); found && first.Expires.Sub(d.Now()) < RenewBefore {
+		f := finding(CertificateExpiring, Warning, c.Name, "k0s's certificates expire soon on "+theHosts)
+		if first.Expires.Before(d.Now()) {
+			f = finding(CertificateExpired, Problem, c.Name, "k0s's certificates have expired on "+theHosts)
+		}
+		f = f.detail(d.expiryOf(first)).fix(d.command("To renew them", "ha-update", "--restart"))
+		if first.External {
+			f = f.fix(byHand("k0s doesn't have the key of their CA. Issue new certificates, and copy them to the hosts."),
+				d.command("", "ha-update", "--restart"))
+		}
+		findings.add(f)
+	}
+	return findings
+}
+
+func (d *diagnosis) expired(c Controller) *Finding {
+	if problems := d.expiring(c).Of(Problem); len(problems) > 0 {
+		return &problems[0]
+	}
+	return nil
+}
+
+func (d *diagnosis) expiryOf(c k0s.Certificate) string {
+	return fmt.Sprintf("pki/%s %s.", c.File, Expiry(c.Expires.Sub(d.Now())))
+}
+
+// Expiry says when something expires: "expires in 341 days", "expired 17 minutes ago".
+func Expiry(left time.Duration) string {
+	if left < 0 {
+		return "expired " + span(left) + " ago"
+	}
+	return "expires in " + span(left)
+}

@@ -1,0 +1,115 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// EjectMark is the value of kube.DrainAnnotation while ha-eject removes a controller.
+const EjectMark = "kubectl ha-eject"
+
+// busy reports whether a command is changing the control plane.
+func (d *diagnosis) busy() bool {
+	return slices.ContainsFunc(d.Controllers, func(c Controller) bool { return c.LockedBy != "" })
+}
+
+// checkCommands reports a command that runs, or that has ended before it was done.
+func (d *diagnosis) checkCommands() {
+	for _, c := range d.Controllers {
+		if c.LockedBy != "" {
+			f := finding(CommandRunning, Warning, "", "a command is changing the control plane").detail("It's run by " + c.LockedBy)
+			d.findings.add(f.fix(byHand("Wait until it's done before you fix anything.")))
+		}
+	}
+	if d.busy() {
+		return
+	}
+	objects := d.objects()
+	for _, o := range objects.EtcdMembers {
+		if o.DrainedBy == EjectMark {
+			d.findings.add(d.unfinishedRemoval(o.Name))
+			d.explain(o.Name, o.Node())
+		}
+	}
+}
+
+// checkLease reports an interrupted command that has left nothing else behind that's known to be its work.
+func (d *diagnosis) checkLease() {
+	objects := d.objects()
+	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished)) > 0 {
+		return
+	}
+	f := finding(Interrupted, Warning, "", "kubectl %s was interrupted", objects.Interrupted)
+	switch objects.Interrupted {
+	case "ha-init", "ha-update", "ha-recover":
+		d.findings.add(f.fix(d.command("To finish it", objects.Interrupted)))
+	case "ha-join", "ha-eject", "ha-backup": // an object mustn't decide which host they get
+		d.findings.add(f.fix(byHand("To finish it, run the same command again.")))
+	}
+}
+
+func (d *diagnosis) interrupted(host, command string) Finding {
+	return finding(Interrupted, Problem, host, "kubectl %s hasn't finished on "+theHosts, command).
+		fix(d.command("To finish it", command))
+}
+
+func (d *diagnosis) unfinishedRemoval(name string) Finding {
+	return finding(Interrupted, Problem, name, "kubectl ha-eject hasn't finished removing %s", name).
+		fix(d.command("To finish it", "ha-eject", name))
+}
+
+func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
+	if c.Unfinished == nil || d.busy() {
+		return nil
+	}
+	return new(d.interrupted(c.Name, c.Unfinished.Command).detail(logged(c)))
+}
+
+// unfinishedRecovery explains every controller that doesn't work while a recovery or restore hasn't finished. Their
+// usual fixes could start a second control plane.
+func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
+	var all Record
+	for _, other := range d.Controllers {
+		if r := other.Unfinished; r != nil && r.Command == "ha-recover" {
+			all = Record{r.Command, all.Restored || r.Restored, all.Isolated || r.Isolated, all.Joining || r.Joining}
+		}
+	}
+	if all.Command == "" || c.Unfinished == nil && c.CA != "" && c.API == nil {
+		return nil
+	}
+	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
+	quorum := d.Etcd.HasQuorum()
+	switch {
+	case all.Restored && (quorum || len(d.Etcd.Members) < 2):
+		return new(f.fix(d.command("To finish the restore", "ha-init")))
+	case quorum && c.Unfinished != nil && c.Unfinished.Isolated && c.MemberID == 0:
+		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)
+		return new(f.detail("The others have their quorum back. If you start k0s there, you have two control planes.").
+			fix(d.replace("To remove it", c)...))
+	case !quorum || all.Joining || all.Isolated && d.hasLoneMember():
+		return new(f.fix(d.command("To finish it", "ha-recover")))
+	}
+	return new(f.fix(d.command("etcd has its quorum again. To repair the rest", "ha-init")))
+}
+
+// hasLoneMember reports whether a member knows no other one.
+func (d *diagnosis) hasLoneMember() bool {
+	for _, view := range d.Etcd.Views {
+		if len(view.Members) == 1 {
+			return true
+		}
+	}
+	return false
+}
+
+// upgrading explains a controller on which autopilot is upgrading k0s.
+func (d *diagnosis) upgrading(c Controller) *Finding {
+	upgrade := d.objects().Upgrade
+	isOwn := func(n kube.ControlNode) bool { return n.Upgrading && n.Name == c.Name }
+	if upgrade == nil || c.API == nil || !slices.ContainsFunc(upgrade.Controllers, isOwn) {
+		return nil
+	}
+	return new(finding(Upgrading, Problem, c.Name, "k0s is being upgraded on "+theHosts).
+		fix(d.command("To wait until it's done", "ha-status", "--wait=10m")))
+}

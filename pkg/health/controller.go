@@ -1,0 +1,234 @@
+package health
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// A cause returns the finding that explains what's wrong with a controller, or nil if it doesn't apply.
+type cause func(Controller) *Finding
+
+// checkControllers finds the first cause that applies to each controller.
+func (d *diagnosis) checkControllers() {
+	if d.isNew() {
+		f := finding(NoControlPlane, Problem, "", "there's no control plane yet").
+			fix(d.command("To set it up", "ha-init")).
+			otherwise(d.command("To restore a backup instead", "ha-recover", "--from-backup", "BACKUP"))
+		for _, c := range d.Controllers {
+			d.blame(c, f)
+		}
+		return
+	}
+	causes := []cause{
+		d.upgrading, d.unreachable, d.otherCluster, d.failedDisk, d.unfinishedRecovery, d.moved, d.notMember,
+		d.expired, d.unfinishedCommand, d.invalidConfig, d.notRunning, d.failedEtcd, d.failedAPIServer,
+	}
+	for _, c := range d.Controllers {
+		for _, applies := range causes {
+			if f := applies(c); f != nil {
+				d.blame(c, *f)
+				break
+			}
+		}
+	}
+}
+
+// isNew reports whether no controller has anything of a cluster.
+func (d *diagnosis) isNew() bool {
+	return len(d.Controllers) > 0 && !slices.ContainsFunc(d.Controllers, func(c Controller) bool {
+		return c.SSH != nil || c.CA != "" || c.EtcdData
+	})
+}
+
+func (d *diagnosis) unreachable(c Controller) *Finding {
+	if c.SSH == nil {
+		return nil
+	}
+	member, isMember := c.Member(d.Etcd.Members)
+	anyResponds := slices.ContainsFunc(d.Controllers, func(c Controller) bool { return c.SSH == nil })
+	switch {
+	case isMember && member.Name == "":
+		return new(d.unstarted(member))
+	case c.SSH.Kind != Unreachable || c.Serves || !anyResponds:
+		return new(sshFailed(c.Host))
+	}
+	f := finding(HostDown, Problem, c.Name, "there's no response from "+theHosts+"%s", d.quorumLoss()).detail(c.SSH.Text)
+	remove := d.replace("If it's lost for good", c)[0]
+	if !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost() {
+		remove = byHand("It isn't an etcd member. If you no longer need it, delete its entry from %s.", d.Selection.file())
+	}
+	return new(f.fix(powerOn()).otherwise(remove))
+}
+
+// quorumLoss returns the end of a sentence about a failed member, if etcd has no quorum.
+func (d *diagnosis) quorumLoss() string {
+	if d.Etcd.HasQuorum() {
+		return ""
+	}
+	return ", and etcd has lost its quorum"
+}
+
+// replace returns the actions that remove a failed controller, and then add it again.
+func (d *diagnosis) replace(purpose string, c Controller) []Action {
+	if !d.Etcd.HasQuorum() {
+		return []Action{d.command(purpose, "ha-recover")}
+	}
+	name := c.Target
+	if member, found := c.Member(d.Etcd.Members); found {
+		name = member.Argument()
+	}
+	args := []string{name}
+	if strength := d.Etcd.Strength(); strength.Voters-strength.Healthy > 1 {
+		args = append(args, "--allow-unhealthy")
+	}
+	if c.SSH == nil && d.Selection.File != "" {
+		args = append(args, "--edit-file=false") // its entry may have settings
+	}
+	return []Action{d.command(purpose, "ha-eject", args...), d.command("", "ha-join", c.Target)}
+}
+
+func (d *diagnosis) otherCluster(c Controller) *Finding {
+	if c.CA == "" || c.CA == d.CA() {
+		return nil
+	}
+	ours := d.Controllers[slices.IndexFunc(d.Controllers, func(c Controller) bool { return c.CA == d.CA() })]
+	return new(finding(OtherCluster, Problem, c.Name, "%s belongs to a different cluster than %s", c.Name, ours.Name).
+		fix(byHand("Correct the addresses in %s.", d.Selection.file())))
+}
+
+func (*diagnosis) failedDisk(c Controller) *Finding {
+	if !diskFailed(c.Host) {
+		return nil
+	}
+	return new(diskFinding(c.Host, k0s.ControllerService))
+}
+
+// moved finds a controller whose address isn't the one that etcd has for it.
+func (d *diagnosis) moved(c Controller) *Finding {
+	if !c.Address.IsValid() {
+		return nil
+	}
+	if !slices.Contains(c.Addresses, c.Address) {
+		return new(finding(AddressWrong, Problem, c.Name, "no interface of %s has the address %s", c.Name, c.Address).
+			fix(byHand("Correct its privateAddress in %s.", d.Selection.file())))
+	}
+	former := c.PeerAddress.String()
+	member, found := c.Member(d.Etcd.Members)
+	switch {
+	case !c.EtcdData:
+		return nil
+	case found && !member.HasAddress(c.Address):
+		former = member.PeerHost()
+	case !c.PeerAddress.IsValid() || c.PeerAddress == c.Address:
+		return nil
+	}
+	if slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return a.String() == former }) {
+		return new(finding(AddressWrong, Problem, c.Name, "etcd uses the address %s for %s, not %s", former, c.Name, c.Address).
+			fix(byHand("Correct its privateAddress in %s.", d.Selection.file())))
+	}
+	f := finding(AddressChanged, Problem, c.Name, "the IP address has changed on "+theHosts+"%s", d.quorumLoss()).
+		detail(fmt.Sprintf("%s has %s now, but its etcd member has %s.", c.Name, c.Address, former))
+	if !d.Etcd.HasQuorum() {
+		return new(f.fix(d.command("To continue with the most recent data", "ha-recover")))
+	}
+	return new(f.fix(d.command("To use the new address", "ha-update")))
+}
+
+func (d *diagnosis) invalidConfig(c Controller) *Finding {
+	if c.Config == nil {
+		return nil
+	}
+	return new(finding(ConfigInvalid, Problem, c.Name, "%s is invalid on "+theHosts, k0s.ConfigPath).
+		detail(c.Config.Text).fix(d.command("To replace it with the one in the cluster file", "ha-update")))
+}
+
+// startTime is how long k0s may take to start. It gives up if one of its components takes longer (k0s v1.36.3,
+// pkg/component/manager).
+const startTime = 2 * time.Minute
+
+// Starting reports whether k0s has just started, and may still get ready by itself.
+func (c Controller) Starting() bool {
+	return c.starts() && c.Uptime > 0 && c.Uptime < startTime && !c.Crashing && (c.API != nil || len(c.Missing) > 0)
+}
+
+func (d *diagnosis) notRunning(c Controller) *Finding {
+	switch {
+	case c.Service == "":
+		return new(finding(K0sStopped, Problem, c.Name, "k0s has data, but no service on "+theHosts).
+			fix(d.command("To install it again", "ha-update")))
+	case !c.starts():
+		return new(stopped(c.Host, k0s.ControllerService))
+	case c.Starting() && (c.MemberID == 0 || d.Etcd.HasQuorum()): // without a quorum, it waits for the others
+		return new(finding(K0sStarting, Problem, c.Name, "k0s is still starting on "+theHosts).
+			fix(d.command("To wait for it", "ha-status", "--wait=3m")))
+	}
+	return nil
+}
+
+// damagedData matches the errors with which etcd v3.5 to v3.7 refuses its own data.
+var damagedData = regexp.MustCompile(`(?i)\bwal|bbolt|boltdb|snap/db|invalid database|open database|corrupt|crc mismatch`)
+
+func (d *diagnosis) failedEtcd(c Controller) *Finding {
+	view, responds := d.Etcd.Views[c.MemberID]
+	if responds && len(view.Status.Errors) == 0 || responds && view.Status.Leader == 0 {
+		return nil // checkMembers compares it with the others
+	}
+	f := finding(EtcdDown, Problem, c.Name, "etcd doesn't work on "+theHosts+"%s", d.quorumLoss()).detail(logged(c))
+	switch member, _ := c.Member(d.Etcd.Members); {
+	case responds:
+		f.Detail = strings.Join(view.Status.Errors, "; ")
+	case f.Detail == "" && d.Etcd.Silent[member.ID] != nil:
+		f.Detail = d.Etcd.Silent[member.ID].Error()
+	}
+	switch {
+	case d.differs(c):
+		return new(f.fix(d.restoreSettings()))
+	case damagedData.MatchString(c.LastError):
+		return new(f.fix(d.replace("To replace its damaged data", c)...))
+	}
+	return new(f.fix(c.serviceAction("Solve the cause. To restart k0s", "restart", k0s.ControllerService)).
+		otherwise(d.replace("If its data is damaged", c)...))
+}
+
+func (d *diagnosis) failedAPIServer(c Controller) *Finding {
+	view := d.Etcd.Views[c.MemberID]
+	if c.API == nil || view.Status.Leader == 0 || view.ReadErr != nil || d.isCorrupt() {
+		return nil
+	}
+	f := finding(APIServerDown, Problem, c.Name, "the API server isn't ready on "+theHosts).detail(c.API.Text)
+	if c.LastError != "" {
+		f.Detail = logged(c)
+	}
+	return new(f.fix(d.restart(c)))
+}
+
+// restart returns the action that restarts k0s on a controller whose etcd member may be needed for the quorum.
+func (d *diagnosis) restart(c Controller) Action {
+	if d.differs(c) {
+		return d.restoreSettings()
+	}
+	return d.command("Solve the cause. To restart k0s safely", "ha-update", "--restart")
+}
+
+// differs reports whether a controller has other settings than the cluster file.
+func (d *diagnosis) differs(c Controller) bool {
+	return d.Settings != nil && slices.Contains(d.Settings.Hosts, c.Name)
+}
+
+func (d *diagnosis) restoreSettings() Action {
+	return d.command("Its settings differ from the cluster file. To apply the file", "ha-update")
+}
+
+// logged returns the last error in k0s's log as a sentence, or "".
+func logged(c Controller) string {
+	if c.LastError == "" {
+		return ""
+	}
+	return fmt.Sprintf("k0s's log on %s says: %s", c.Name, c.LastError)
+}

@@ -1,0 +1,173 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// notMember finds a host that isn't a voter with its own data.
+func (d *diagnosis) notMember(c Controller) *Finding {
+	member, found := c.Member(d.Etcd.Members)
+	voter := found && !member.Idle()
+	joining := c.Token || c.CA != "" && !c.EtcdData && !voter
+	switch {
+	case d.markedForRemoval(c.Name) && !d.busy():
+		return new(d.unfinishedRemoval(c.Name))
+	case voter && !c.EtcdData:
+		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
+		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").
+			fix(d.replace("To add it again", c)...))
+	case found && member.Idle(), joining && (!voter || c.API != nil || !c.Listed):
+		return new(d.unfinishedJoin(c))
+	case voter, c.EtcdData && !d.Etcd.HasQuorum(): // without a quorum, the member list may be outdated
+		return nil
+	case d.hasObject(c.Name) && !c.EtcdData:
+		return new(d.unfinishedRemoval(c.Name))
+	case c.EtcdData:
+		return new(finding(MemberRemoved, Problem, c.Name, "%s is no longer an etcd member, but still has its data", c.Name).
+			fix(d.replace("To reset it and add it again", c)...))
+	}
+	join := d.command("To add what's missing", "ha-join")
+	if d.Selection.File == "" {
+		join = d.command("To add it", "ha-join", c.Target)
+	}
+	return new(finding(NotJoined, Problem, c.Name, "%s has an entry for "+theHosts+", but etcd doesn't", d.Selection.file()).
+		fix(join).
+		otherwise(byHand("If you've removed a controller, delete its entry.")))
+}
+
+func (d *diagnosis) unfinishedJoin(c Controller) Finding {
+	f := finding(JoinUnfinished, Problem, c.Name, "%s hasn't finished joining", c.Name).detail(logged(c))
+	purpose := "To finish that"
+	if c.Crashing {
+		purpose = "Solve the cause. To finish the join"
+	}
+	return f.fix(d.command(purpose, "ha-join", c.Target)).otherwise(d.command("To remove it instead", "ha-eject", c.Name))
+}
+
+func (d *diagnosis) unstarted(member etcd.Member) Finding {
+	return finding(MemberUnstarted, Problem, "", "the etcd member %x was added for %s, but never started", member.ID, member.PeerHost()).
+		fix(d.command("Unless a controller is joining now", "etcd-members", "remove", member.Argument()))
+}
+
+func (d *diagnosis) isMember(name string) bool {
+	return slices.ContainsFunc(d.Etcd.Members, func(m etcd.Member) bool {
+		return strings.EqualFold(m.Name, name) || m.PeerHost() == name || fmt.Sprintf("%x", m.ID) == name
+	})
+}
+
+// object returns the EtcdMember with this name, or the zero value.
+func (d *diagnosis) object(name string) kube.EtcdMember {
+	for _, o := range d.objects().EtcdMembers {
+		if strings.EqualFold(o.Name, name) {
+			return o
+		}
+	}
+	return kube.EtcdMember{}
+}
+
+func (d *diagnosis) hasObject(name string) bool { return d.object(name).Name != "" }
+
+func (d *diagnosis) markedForRemoval(name string) bool { return d.object(name).DrainedBy == EjectMark }
+
+// everyMemberHasHost reports whether it's known for each member which controller runs it.
+func (d *diagnosis) everyMemberHasHost() bool {
+	return !slices.ContainsFunc(d.Etcd.Members, func(m etcd.Member) bool {
+		c, found := d.controllerOf(m)
+		return !found || !c.Listed
+	})
+}
+
+// checkMembers checks the members for which their hosts have no explanation.
+func (d *diagnosis) checkMembers() {
+	for _, member := range d.Etcd.Members {
+		if d.isExplained(member.Argument()) {
+			continue
+		}
+		c, _ := d.controllerOf(member)
+		if f := d.memberCause(member, c); f != nil {
+			d.blame(c, *f)
+			d.explain(member.Argument())
+		}
+	}
+	if len(d.findings.Of(Problem)) == 0 {
+		for _, disagreement := range d.Etcd.Disagreements() {
+			d.findings.add(finding(EtcdDisagrees, Problem, "", "%s", disagreement).fix(checkPeerPort()))
+		}
+	}
+	d.checkObjects()
+}
+
+func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
+	view, responds := d.Etcd.Views[member.ID]
+	// Without a quorum, members have no leader. That's only a cause if enough of them are running.
+	connectable := d.Etcd.HasQuorum() || len(d.Etcd.Views) >= etcd.Quorum(etcd.Voters(d.Etcd.Members))
+	switch {
+	case !responds && member.Name == "":
+		return new(d.unstarted(member))
+	case !responds:
+		return new(finding(HostDown, Problem, member.Name, "there's no response from "+theHosts+"%s", d.quorumLoss()).
+			fix(powerOn()).otherwise(d.replace("If it's lost for good", Controller{Host: Host{Name: member.Name, SSH: &Cause{}}})[0]))
+	case (view.Status.Leader == 0 || view.ReadErr != nil) && connectable && !d.isCorrupt():
+		return new(finding(EtcdIsolated, Problem, member.Name, "etcd can't reach its peers on "+theHosts+"%s", d.quorumLoss()).
+			fix(checkPeerPort()))
+	case !c.Listed && !member.Idle() && d.Selection.File != "":
+		return new(finding(MemberUnlisted, Problem, member.Name, "%s (%s) is a controller, but isn't in %s", member.Name,
+			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "ha-join", member.PeerHost())))
+	}
+	return nil
+}
+
+func checkPeerPort() Action {
+	return byHand("Repair the network between the controllers, and allow port 2380 in their firewalls.")
+}
+
+// checkObjects compares the EtcdMember objects with etcd's members. k0s updates an object when it starts.
+func (d *diagnosis) checkObjects() {
+	objects := d.objects().EtcdMembers
+	if len(objects) == 0 || !d.Etcd.HasQuorum() || d.busy() {
+		return
+	}
+	if !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { _, found := d.memberOf(o); return found }) {
+		d.findings.add(finding(OtherCluster, Problem, "", "the kubeconfig and the hosts belong to different clusters").
+			fix(byHand("Check --kubeconfig and --context.")))
+		return
+	}
+	for _, o := range objects {
+		member, found := d.memberOf(o)
+		stale := finding(StaleObject, Problem, o.Name, "the EtcdMember %s doesn't match etcd", o.Name)
+		remove := run("To delete it", d.Selection.kubectl("delete", "etcdmember", o.Name)...)
+		switch {
+		case d.isExplained(o.Name) || o.MemberID == "":
+		case !found && !d.isMember(o.Name):
+			f := finding(StaleObject, Problem, o.Name, "%s is no longer an etcd member, but its objects still exist", o.Name)
+			if !o.Joined {
+				f.Severity = Warning
+			}
+			d.findings.add(f.fix(d.command("To delete them", "ha-eject", o.Name)))
+			d.explain(o.Node())
+		case found && member.Name != "" && !strings.EqualFold(member.Name, o.Name):
+			d.findings.add(stale.detail("Its member has another name now: " + member.String()).fix(remove))
+		case !found || !o.Joined || o.PeerAddress.IsValid() && !member.HasAddress(o.PeerAddress):
+			d.findings.add(stale.detail("k0s updates it when it starts.").fix(d.command("To restart k0s safely", "ha-update", "--restart")))
+		}
+	}
+}
+
+func (d *diagnosis) memberOf(o kube.EtcdMember) (etcd.Member, bool) {
+	id, err := strconv.ParseUint(o.MemberID, 16, 64)
+	if err != nil {
+		return etcd.Member{}, false
+	}
+	return d.Etcd.Member(id)
+}
+
+// leave returns the action that removes a member without the API.
+func leave(from Controller, member etcd.Member) Action {
+	return runOn(from.Name, "To remove it from etcd", "k0s", "etcd", "leave", "--peer-address", member.PeerHost())
+}

@@ -1,0 +1,186 @@
+package health
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// Snapshot is the state of a control plane at one moment. It's plain data without secrets, and can be saved as JSON.
+// Parts that are nil or empty weren't observed, or don't exist.
+type Snapshot struct {
+	Taken     time.Time // on this machine's clock
+	Selection Selection
+
+	Controllers []Controller
+	Workers     []Host `json:",omitempty"`
+	Etcd        etcd.State
+	Endpoint    *Endpoint `json:",omitempty"`
+	Objects     *Objects  `json:",omitempty"`
+	Settings    *Settings `json:",omitempty"`
+}
+
+// Cause says why a part doesn't work, or why its state is unknown. A nil *Cause means that the part works.
+type Cause struct {
+	Kind CauseKind
+	Text string
+}
+
+// CauseKind is the kind of a Cause.
+type CauseKind string
+
+// Kinds of causes.
+const (
+	Unreachable CauseKind = "unreachable" // nothing responds
+	Failed      CauseKind = "failed"      // something responds with an error
+)
+
+// Host is the state of a controller, worker or load balancer, apart from what only one of these roles has.
+type Host struct {
+	Name   string // its hostname, or its address if SSH fails
+	Target string // its address for SSH, as an argument of ha-join
+	SSH    *Cause `json:",omitempty"` // if it's set, the fields below are unknown
+
+	Addresses        []netip.Addr  // of its interfaces
+	ClockOffset      time.Duration // its clock minus ours
+	ClockOffsetError time.Duration // maximum error of ClockOffset
+	Disk             *k0s.Disk     `json:",omitempty"`
+	InitSystem       string        // "systemd" or "openrc"
+	Service          string        // state of k0s's service, such as "active"; empty if there's none
+	Version          string        // of k0s
+	Node             string        // name of its Node; empty if it has none
+}
+
+// starts reports whether k0s's service runs, or tries to start.
+func (h Host) starts() bool { return h.Service == "active" || h.Service == "activating" }
+
+// Record is what an unfinished command has left on a host.
+type Record struct {
+	Command string // "ha-update" or "ha-recover"
+
+	// The other fields are for ha-recover.
+	Restored bool `json:",omitempty"` // the host's data comes from a backup
+	Isolated bool `json:",omitempty"` // it has become the only member of its etcd
+	Joining  bool `json:",omitempty"` // the other controllers were joining it
+}
+
+// Controller is the state of a controller in the cluster file, or of an etcd member that isn't in it.
+type Controller struct {
+	Host
+	Listed  bool       // it's in the cluster file
+	Address netip.Addr // that the other hosts should use; invalid if it's unknown
+	Serves  bool       // SSH fails, but another controller can connect to its API server
+	Zone    string     // from the label topology.kubernetes.io/zone in its flags
+
+	CA          string     // fingerprint of its cluster's CA; empty if it belongs to no cluster
+	Config      *Cause     `json:",omitempty"` // why its k0s.yaml is invalid
+	PeerAddress netip.Addr // in its k0s.yaml
+	MemberID    uint64     // that its etcd reports; 0 if that doesn't respond
+	EtcdData    bool       // it has an etcd database
+	Token       bool       // it still has a join token
+	Unfinished  *Record    `json:",omitempty"` // of a command that hasn't finished
+
+	Uptime       time.Duration // of k0s's process; 0 if it's unknown
+	Disabled     bool          // k0s doesn't start at boot
+	LockedBy     string        // who runs a command that has locked the host
+	Certificates []k0s.Certificate
+	Performance  *etcd.Performance `json:",omitempty"`
+
+	API          *Cause   `json:",omitempty"` // why its API server isn't ready
+	Konnectivity *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
+	Components   []string // that it should run, besides etcd and the API server
+	Missing      []string // those of them that don't run
+	Crashing     bool     // k0s or one of its components keeps ending
+	LastError    string   // in k0s's log; only known if something doesn't work
+}
+
+// Member returns the controller's etcd member. If the controller has moved, the member has another address.
+func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {
+	for _, isOwn := range []func(etcd.Member) bool{
+		func(m etcd.Member) bool { return c.MemberID != 0 && m.ID == c.MemberID },
+		func(m etcd.Member) bool { return c.EtcdData && m.HasAddress(c.PeerAddress) },
+		func(m etcd.Member) bool { return m.HasAddress(c.Address) },
+		func(m etcd.Member) bool { return strings.EqualFold(m.Name, c.Name) },
+	} {
+		if i := slices.IndexFunc(members, isOwn); i >= 0 {
+			return members[i], true
+		}
+	}
+	return etcd.Member{}, false
+}
+
+// Endpoint is the state of what's in front of the controllers.
+type Endpoint struct {
+	URL   string // of the API for clients; empty if they connect to a single controller
+	Reach *Cause `json:",omitempty"` // why the API doesn't respond there
+
+	Balancers      []LoadBalancer  `json:",omitempty"`
+	VirtualAddress *VirtualAddress `json:",omitempty"`
+	Forwarding     *Forwarding     `json:",omitempty"` // of a load balancer that the user manages
+}
+
+// Objects is what the API knows about the control plane.
+type Objects struct {
+	Unknown *Cause `json:",omitempty"` // why some or all of the fields below are empty
+
+	EtcdMembers   []kube.EtcdMember
+	Nodes         []kube.Node
+	Leaders       map[string]time.Time // when the components with a leader last renewed their Leases
+	Syncer        []kube.SyncerStatus  `json:",omitempty"`
+	SyncerRenewed time.Time            `json:",omitzero"`
+	Upgrade       *Upgrade             `json:",omitempty"`
+	// Interrupted is a command that has ended without releasing its Lease, such as "ha-join".
+	Interrupted string `json:",omitempty"`
+}
+
+// Upgrade is an upgrade by k0s's autopilot.
+type Upgrade struct {
+	Version     string
+	Controllers []kube.ControlNode
+}
+
+// Settings is the result of comparing the hosts with the cluster file.
+type Settings struct {
+	Changes  string   // for people; empty if there are none
+	Hosts    []string // that would change
+	Versions []string // of k0s on the hosts that were compared
+	Unknown  []string // why hosts couldn't be compared
+}
+
+// CA returns the fingerprint of the CA that most controllers have. It's empty if none belongs to a cluster.
+func (s *Snapshot) CA() string {
+	best, count := "", map[string]int{}
+	for _, c := range s.Controllers {
+		if c.CA == "" {
+			continue
+		}
+		if count[c.CA]++; count[c.CA] > count[best] {
+			best = c.CA
+		}
+	}
+	return best
+}
+
+// Hosts returns the controllers, the load balancers and the workers.
+func (s *Snapshot) Hosts() []Host {
+	var hosts []Host
+	for _, c := range s.Controllers {
+		hosts = append(hosts, c.Host)
+	}
+	if s.Endpoint != nil {
+		for _, b := range s.Endpoint.Balancers {
+			hosts = append(hosts, b.Host)
+		}
+	}
+	return append(hosts, s.Workers...)
+}
+
+// Now returns when the snapshot was taken, on the median clock of the controllers.
+func (s *Snapshot) Now() time.Time {
+	return s.Taken.Add(medianClock(s.Hosts()[:len(s.Controllers)]).ClockOffset)
+}

@@ -1,0 +1,66 @@
+package hastatus
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// parallel is how many hosts are checked at the same time.
+const parallel = 30
+
+// observe connects to all hosts, and returns a snapshot. If the hosts can't be found through the API, it only has what
+// the API knows.
+func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
+	finding, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("no response within %s", o.Timeout))
+	defer cancel()
+	err := o.Discover(finding)
+	if err != nil && (o.File != "" || o.UserAPI() == nil) {
+		return nil, err
+	}
+	if err != nil {
+		objects := operation.ObserveObjects(finding, o.UserAPI())
+		objects.Unknown = machine.CauseOf(err)
+		return &health.Snapshot{Taken: time.Now(), Selection: o.Selection(), Objects: objects}, nil
+	}
+	if err := o.Complete(); err != nil {
+		return nil, err
+	}
+	reporter := o.Reporter(report.ModePlain)
+	connector := o.Connector(reporter)
+	connector.Timeout = o.Timeout
+	settings := &machine.Settings{Parallel: parallel, Timeout: o.Timeout, Report: reporter}
+	connect := controlplane.ConnectThrough(controlplane.Prefetch(machine.ConnectBy(connector), o.Cluster, o.Timeout))
+	op := operation.New(&o.Options, commandName, settings, connect)
+	defer op.Close()
+	op.ControlPlane.Patience = o.Timeout
+	op.Identify(ctx)
+	s := op.Observe(ctx)
+	if o.File != "" {
+		s.Settings = compare(ctx, op)
+	}
+	return s, ctx.Err()
+}
+
+// compare compares the hosts with the cluster file.
+func compare(ctx context.Context, op *operation.Operation) *health.Settings {
+	d, err := drift.Compare(ctx, op.ControlPlane, op.Workers, parallel)
+	settings := &health.Settings{Changes: d.String()}
+	for _, err := range machine.Problems(err) {
+		settings.Unknown = append(settings.Unknown, err.Error())
+	}
+	for _, u := range d.Hosts() {
+		settings.Versions = append(settings.Versions, u.Service.Version)
+	}
+	for _, u := range drift.Changed(d.Hosts()) {
+		settings.Hosts = append(settings.Hosts, u.Observed().Name)
+	}
+	return settings
+}

@@ -1,0 +1,55 @@
+package machine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// Observed returns what the inspection has found out about the host.
+func (m *Machine) Observed() health.Host {
+	h := Observed(m.Entry.Conn, m.Facts, m.Problem)
+	if m.Inspected {
+		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
+	}
+	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
+		h.Name = m.Name()
+	}
+	if m.Inspected && m.Entry.IsController() && m.Entry.RunsKubelet() {
+		h.Node = m.KubeletName()
+	}
+	return h
+}
+
+// Observed returns the state of a host from its facts, or from the problem that prevents getting them.
+func Observed(conn config.Connection, facts *host.Facts, problem error) health.Host {
+	if facts == nil && problem == nil { // the inspection ended before it got to this host
+		problem = context.Canceled
+	}
+	h := health.Host{Name: conn.Address(), Target: conn.Address(), SSH: CauseOf(problem)}
+	if problem != nil {
+		return h
+	}
+	h.Addresses, h.InitSystem = facts.Addresses, facts.InitSystem
+	h.ClockOffset, h.ClockOffsetError = facts.ClockOffset, facts.ClockOffsetError
+	if facts.DiskFreeData > 0 {
+		h.Disk = &k0s.Disk{Path: "/var/lib", Free: facts.DiskFreeData}
+	}
+	return h
+}
+
+// CauseOf returns the cause for an error, or nil for nil.
+func CauseOf(err error) *health.Cause {
+	if err == nil {
+		return nil
+	}
+	_, unreachable := errors.AsType[*host.UnreachableError](err)
+	if unreachable || errors.Is(err, host.ErrDisconnected) || errors.Is(err, context.DeadlineExceeded) {
+		return &health.Cause{Kind: health.Unreachable, Text: err.Error()}
+	}
+	return &health.Cause{Kind: health.Failed, Text: err.Error()}
+}

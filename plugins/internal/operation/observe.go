@@ -1,0 +1,129 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Observe returns a snapshot of the hosts, etcd, the load balancer and the objects in the cluster. It changes nothing,
+// and never fails as a whole.
+func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	listed := slices.Clone(cp.Controllers)
+	unknown := &health.Objects{Unknown: &health.Cause{Kind: health.Unreachable, Text: "no API server is ready"}}
+	objects := unknown
+	var performance map[string]*etcd.Performance
+	var balancers []health.LoadBalancer
+	var reach error
+	var asking sync.WaitGroup
+	ask := func(question func(context.Context)) {
+		asking.Go(func() {
+			ctx, cancel := cp.WithPatience(ctx)
+			defer cancel()
+			question(ctx)
+		})
+	}
+	ask(func(ctx context.Context) { performance = cp.Performance(ctx, listed) })
+	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
+	s := cp.Observe(ctx, func(ready *kube.Cluster) {
+		ask(func(ctx context.Context) { objects = ObserveObjects(ctx, ready) })
+		if !lb.Config.None {
+			ask(func(ctx context.Context) { _, reach = lb.Reach(ctx, ready, listed[0].Conn) })
+		}
+	})
+	ask(func(ctx context.Context) { s.Endpoint = op.observeEndpoint(ctx, s.Etcd) })
+	asking.Wait()
+	if user := op.Options.userAPI; user != nil && objects == unknown { // SSH may be all that fails
+		ask(func(ctx context.Context) { objects = ObserveObjects(ctx, user) })
+		asking.Wait()
+	}
+
+	s.Selection, s.Objects = op.Options.Selection(), objects
+	s.Endpoint.Balancers, s.Endpoint.Reach = balancers, machine.CauseOf(reach)
+	for i, b := range balancers {
+		stopped := func(h *loadbalancer.HAProxyMachine) bool {
+			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"
+		}
+		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
+	}
+	for i, c := range s.Controllers {
+		s.Controllers[i].Performance = performance[c.Name]
+	}
+	for _, m := range slices.Concat(op.Workers, op.unreachableWorkers) {
+		h := m.Observed()
+		if n := m.OwnNode(objects.Nodes); n != nil {
+			h.Name, h.Node = n.Name, n.Name
+		}
+		s.Workers = append(s.Workers, h)
+	}
+	return s
+}
+
+// observeEndpoint finds out where connections to the cluster's address go.
+func (op *Operation) observeEndpoint(ctx context.Context, s etcd.State) *health.Endpoint {
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	e := &health.Endpoint{URL: lb.Config.APIServer()}
+	switch {
+	case lb.Config.None:
+		e.URL = ""
+	case lb.Config.CPLB || lb.Config.OnControllers:
+		e.VirtualAddress = cp.ObserveAddress(ctx)
+	case lb.Config.External():
+		var voters []haproxy.BackendServer
+		for _, m := range s.Members {
+			if address, err := ipaddr.Parse(m.PeerHost()); err == nil && !m.Idle() {
+				voters = append(voters, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: true})
+			}
+		}
+		e.Forwarding = new(loadbalancer.Probe(ctx, cp, voters))
+	default:
+		e.VirtualAddress = lb.ObserveAddress(ctx)
+	}
+	return e
+}
+
+// ObserveObjects reads the objects that matter for the health of the control plane.
+func ObserveObjects(ctx context.Context, api *kube.Cluster) *health.Objects {
+	o := &health.Objects{}
+	questions := []func() error{
+		func() (err error) { o.EtcdMembers, err = api.EtcdMembers(ctx); return err },
+		func() (err error) { o.Nodes, err = api.Nodes(ctx); return err },
+		func() (err error) { o.Leaders, err = api.LeaderRenewals(ctx); return err },
+		func() (err error) { o.Syncer, err = api.SyncerStatuses(ctx); return err },
+		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },
+		func() error {
+			holder, err := api.InterruptedOperation(ctx, cli.Abandoned)
+			_, o.Interrupted, _ = strings.Cut(holder, ": kubectl ")
+			return err
+		},
+		func() error {
+			err := api.CheckUpgrade(ctx)
+			if upgrade, planned := errors.AsType[*kube.UpgradeError](err); planned {
+				o.Upgrade = &health.Upgrade{Version: upgrade.Version}
+				o.Upgrade.Controllers, err = api.ControlNodes(ctx)
+			}
+			return err
+		},
+	}
+	errs := make([]error, len(questions))
+	var asking sync.WaitGroup
+	for i, ask := range questions {
+		asking.Go(func() { errs[i] = ask() })
+	}
+	asking.Wait()
+	o.Unknown = machine.CauseOf(cmp.Or(errs...))
+	return o
+}

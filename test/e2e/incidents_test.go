@@ -1,0 +1,202 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/test/lab"
+	"github.com/kubectl-ha/kubectl-ha/test/terminal"
+)
+
+// incident is a way in which a healthy control plane breaks. It has three plain controllers and HAProxy.
+type incident struct {
+	name    string
+	finding health.ID   // the only one that ha-status may report
+	cause   func(*site) // breaks the control plane
+	// byHand is what a person does before the commands of the fix, if the fix has an instruction.
+	byHand func(*site)
+	// otherwise says that the first fix isn't possible, so the test uses the finding's other one.
+	otherwise bool
+	// then is what else has to happen after the fix, until the lab is as before.
+	then func(*site)
+}
+
+// incidents returns the rows of all areas.
+func incidents() []incident {
+	return slices.Concat(
+		hostIncidents(),
+		etcdIncidents(),
+		balancerIncidents(),
+	)
+}
+
+// TestIncidents proves that the advice of ha-status works. Each row breaks a healthy control plane, expects one
+// finding, runs its fix exactly as `ha-status -o json` gives it, and expects a healthy control plane with all its data.
+// The rows share a lab, until one of them fails.
+func TestIncidents(t *testing.T) {
+	var shared *site
+	for _, row := range incidents() {
+		passed := t.Run(row.name, func(sub *testing.T) {
+			if shared == nil {
+				shared = newSite(t, "guide")
+				shared.in(sub).write(clusterFile{members: controller(guide...)})
+				shared.in(sub).mustInit()
+			}
+			s := shared.in(sub)
+			defer func() {
+				if sub.Failed() {
+					s.keepLogs(t.Context())
+				}
+			}()
+			s.survive(row)
+		})
+		if !passed && shared != nil {
+			shared.must(shared.Down(t.Context()))
+			shared = nil
+		}
+	}
+}
+
+func (s *site) survive(row incident) {
+	s.awaitFinding("")
+	proof := fmt.Sprintf("before-%d", time.Now().Unix())
+	s.createObject(proof)
+	row.cause(s)
+	f := s.awaitFinding(row.finding)
+	s.t.Logf("%s:\n%v", f.ID, f)
+	s.keepSnapshot()
+
+	actions := f.Fix
+	if row.otherwise {
+		actions = f.Otherwise
+	}
+	instructed := slices.ContainsFunc(actions, func(a health.Action) bool { return len(a.Command) == 0 })
+	if instructed && row.byHand == nil || len(actions) == 0 {
+		s.t.Fatal("the fix needs a person, but the row doesn't say what that person does")
+	}
+	if row.byHand != nil {
+		row.byHand(s)
+	}
+	for _, a := range actions {
+		s.act(a)
+	}
+	if row.then != nil {
+		row.then(s)
+	}
+	s.awaitFinding("")
+	s.eventually("the user's kubeconfig reads the data from before the incident", func(ctx context.Context) error {
+		list, err := s.api().Client.CoreV1().ConfigMaps(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{})
+		isProof := func(object corev1.ConfigMap) bool { return strings.Contains(object.Name, proof) }
+		if err == nil && !slices.ContainsFunc(list.Items, isProof) {
+			err = errors.New("it's lost")
+		}
+		return err
+	})
+}
+
+// awaitFinding waits until ha-status reports only the finding with this ID, or none for an empty ID. A lab's disk is
+// often slow, so that warning doesn't count.
+func (s *site) awaitFinding(id health.ID) (found health.Finding) {
+	s.t.Helper()
+	var last string
+	s.eventually(fmt.Sprintf("ha-status reports only %q", id), func(ctx context.Context) error {
+		r := s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json")
+		var status struct{ Findings health.Findings }
+		if err := json.Unmarshal([]byte(r.stdout), &status); err != nil {
+			return fmt.Errorf("%w: %s", err, r.stderr)
+		}
+		findings := status.Findings
+		if id != health.EtcdSlow {
+			findings = findings.Without(health.EtcdSlow)
+		}
+		if id == "" && len(findings) == 0 && r.code == 0 {
+			return nil
+		}
+		if len(findings) == 1 && findings[0].ID == id && (r.code == 0) == (findings[0].Severity == health.Warning) {
+			found = findings[0]
+			return nil
+		}
+		if text := fmt.Sprintf("exit code %d, findings: %v", r.code, findings); text != last {
+			last = text
+			s.t.Log("not yet:", text)
+		}
+		return fmt.Errorf("got %s", last)
+	})
+	return found
+}
+
+// keepSnapshot saves what ha-status has observed in bin/e2e-logs, for pkg/health's tests.
+func (s *site) keepSnapshot() {
+	path := filepath.Join(filepath.Dir(haInit), "e2e-logs", s.t.Name()+".json")
+	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
+	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot").stdout), 0o644))
+}
+
+// act runs the command of an action, on its hosts or on this machine.
+func (s *site) act(a health.Action) {
+	s.t.Helper()
+	for _, name := range a.Hosts {
+		i := slices.IndexFunc(s.Hosts(), func(h *lab.Host) bool { return h.Name() == name || h.Address().String() == name })
+		if i < 0 {
+			s.t.Fatalf("the lab has no host %s", name)
+		}
+		s.sh(s.Hosts()[i].Name(), shell.Join(a.Command))
+	}
+	if len(a.Hosts) == 0 && len(a.Command) > 0 {
+		s.runAsUser(a.Command)
+	}
+}
+
+// runAsUser runs one of our commands on a terminal, and confirms what it asks.
+func (s *site) runAsUser(words []string) {
+	s.t.Helper()
+	plugin := filepath.Join(filepath.Dir(haInit), "kubectl-"+strings.ReplaceAll(words[1], "-", "_"))
+	command := s.command(s.t.Context(), plugin, words[2:]...)
+	if _, err := os.Stat(plugin); err != nil { // one of kubectl's own commands
+		command = s.command(s.t.Context(), k0sExecutable, words...)
+		command.Env = append(command.Env, "KUBECONFIG="+s.path("kubeconfig"))
+	}
+	command.Env = append(command.Env, "TERM=dumb")
+	var pty *terminal.PTY
+	var answered string
+	pty, err := terminal.Open(200, 500, func(screen *terminal.Screen) {
+		text := strings.TrimSpace(screen.String())
+		if answer := answerTo(text[strings.LastIndex(text, "\n")+1:]); answer != "" && text != answered {
+			answered = text
+			go pty.Type(answer + "\n") //nolint:errcheck // without an answer, the command fails
+		}
+	})
+	s.must(err)
+	defer pty.Close()
+	began := time.Now()
+	ran := pty.Run(command)
+	screen, _ := pty.Settle()
+	s.t.Logf("$ %s (%s)\n%s", shell.Join(words), time.Since(began).Round(time.Second), screen)
+	s.must(ran)
+}
+
+// answerTo returns what a user types to confirm a prompt, or "" if the line isn't one.
+func answerTo(line string) string {
+	if rest, found := strings.CutPrefix(line, "Type "); found && strings.HasSuffix(line, ":") {
+		return strings.Fields(rest)[0]
+	}
+	if strings.HasSuffix(line, "[y/N]") {
+		return "y"
+	}
+	return ""
+}

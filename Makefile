@@ -2,7 +2,7 @@
 
 GO        ?= go
 BIN       := bin
-E2E_FLAGS ?= -skip '$(TORTURE)'
+E2E_FLAGS ?= -skip '$(TORTURE)|TestIncidents'
 E2E_PACKAGES ?= ./test/lab/... ./test/e2e
 IMAGE     ?= kubectl-ha/ha-syncer:latest
 ARCHS     ?= amd64 arm64
@@ -85,6 +85,10 @@ e2e: build ## Run the end-to-end tests, except the slow ones (K0S_BINARY=/path/t
 .PHONY: torture
 torture: ## Run the slow end-to-end tests
 	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(TORTURE)'"
+
+.PHONY: incidents
+incidents: ## Break a control plane in many ways, and run the fix that ha-status prints (INCIDENT='part of a name')
+	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run 'TestIncidents/$(INCIDENT)'"
 
 .PHONY: endurance
 endurance: build ## Run random commands and faults until a rule breaks (DURATION=2h; SEED=N repeats a run)

@@ -121,10 +121,12 @@ func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, 
 	switch {
 	case b.SSH != nil:
 		return Findings{sshFailed(b.Host)}
+	case b.Service == "absent":
+		return Findings{finding(HAProxyStopped, Problem, b.Name, "HAProxy isn't installed on "+theHosts).fix(repair)}
 	case !b.Running:
 		return Findings{finding(HAProxyStopped, Problem, b.Name, "HAProxy isn't running on "+theHosts).
 			fix(b.serviceAction("To start it", "start", "haproxy")).
-			otherwise(run("If it doesn't start, or isn't installed", repair.Command...))}
+			otherwise(run("If it doesn't start", repair.Command...))}
 	case len(b.Backends) == 0:
 		return Findings{finding(HAProxyOutdated, Problem, b.Name, "HAProxy isn't configured for this control plane on "+theHosts).fix(repair)}
 	case !b.Expires.IsZero() && left < 0:

@@ -51,7 +51,7 @@ type Host struct {
 	ClockOffsetError time.Duration // maximum error of ClockOffset
 	Disk             *k0s.Disk     `json:",omitempty"`
 	InitSystem       string        // "systemd" or "openrc"
-	Service          string        // state of k0s's service, such as "active"; empty if there's none
+	Service          string        // state of k0s's or HAProxy's service, such as "active"
 	Version          string        // of k0s
 	Node             string        // name of its Node; empty if it has none
 }

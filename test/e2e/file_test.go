@@ -11,11 +11,12 @@ import (
 
 // member is a host in a cluster file.
 type member struct {
-	name string // hostname in the lab
-	role string
-	user string   // default: root
-	key  string   // path of the private key; default: the lab's key
-	more []string // more lines for the host's entry
+	name   string // hostname in the lab
+	role   string
+	user   string   // default: root
+	key    string   // path of the private key; default: the lab's key
+	more   []string // more lines for the host's entry
+	labels string   // for --labels
 	// alias lists the host by its name in the lab's ssh_config, so that the file doesn't contain its address.
 	alias bool
 }

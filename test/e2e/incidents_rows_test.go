@@ -3,9 +3,14 @@
 package e2e
 
 import (
+	"context"
+	"fmt"
+	"slices"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
 // on returns a function that runs a command on hosts.
@@ -17,16 +22,62 @@ func on(command string, names ...string) func(*site) {
 	}
 }
 
+// inOrder returns a function that calls the others in this order.
+func inOrder(steps ...func(*site)) func(*site) {
+	return func(s *site) {
+		for _, step := range steps {
+			step(s)
+		}
+	}
+}
+
+// each returns a function that does something with the lab's hosts, such as (*lab.Host).Kill.
+func each(do func(*lab.Host, context.Context) error, names ...string) func(*site) {
+	return func(s *site) {
+		for _, name := range names {
+			s.must(do(s.host(name), s.t.Context()))
+		}
+	}
+}
+
+// user returns a function that runs one of our commands with the cluster file.
+func user(words ...string) func(*site) {
+	return func(s *site) {
+		s.runAsUser(slices.Concat([]string{"kubectl"}, words, []string{"-f", "cluster.yaml"}))
+	}
+}
+
+// resetFile writes the cluster file that the lab began with.
+func resetFile(s *site) { s.write(clusterFile{members: controller(guide...)}) }
+
+// replaced returns a function that replaces hosts with new machines, and adds them to the control plane.
+func replaced(names ...string) func(*site) {
+	return inOrder(each((*lab.Host).Reset, names...), (*site).putHostFiles, resetFile, user("ha-join"))
+}
+
 func hostIncidents() []incident {
 	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
+	const smallDisk = stopNow + "cd /var/lib/k0s && mv etcd etcd.saved && mkdir etcd && " +
+		"mount -t tmpfs -o size=400m,mode=0700 small etcd && cp -a etcd.saved/. etcd && rm -r etcd.saved && "
 	return []incident{
 		{name: "k0s is stopped", finding: health.K0sStopped, cause: on("systemctl stop k0scontroller", cp2)},
 		{name: "k0s is stopped everywhere", finding: health.K0sStopped, cause: on(stopNow, guide...)},
 		{name: "k0s is disabled", finding: health.K0sDisabled, cause: on("systemctl disable k0scontroller", cp1, cp3)},
 		{
 			name: "a controller is off", finding: health.HostDown,
-			cause:  func(s *site) { s.must(s.host(cp1).Kill(s.t.Context())) },
-			byHand: func(s *site) { s.must(s.host(cp1).Start(s.t.Context())) },
+			cause: each((*lab.Host).Kill, cp1), byHand: each((*lab.Host).Start, cp1),
+		},
+		{
+			name: "a controller is lost", finding: health.HostDown,
+			cause: each((*lab.Host).Kill, cp2), otherwise: true, then: replaced(cp2),
+		},
+		{
+			name: "two controllers are lost", finding: health.HostDown,
+			cause: each((*lab.Host).Kill, cp1, cp3), otherwise: true, then: replaced(cp1, cp3),
+		},
+		{
+			name: "sshd is stopped", finding: health.SSHFailed,
+			cause: on("systemctl stop ssh", cp1), byHand: on("systemctl start ssh", cp1),
 		},
 		{
 			name: "a clock is wrong", finding: health.ClockSkew,
@@ -34,18 +85,147 @@ func hostIncidents() []incident {
 			byHand: func(s *site) { s.must(s.host(cp3).ShiftClock(s.t.Context(), 0)) },
 		},
 		{
+			name: "a disk is full", finding: health.DiskFull,
+			cause: on(smallDisk+"{ cat /dev/zero >etcd/junk; systemctl start --no-block k0scontroller; }", cp3),
+			// The person deletes the junk, and makes the disk larger.
+			byHand: on("rm /var/lib/k0s/etcd/junk && mount -o remount,size=2g /var/lib/k0s/etcd", cp3),
+			then: on(stopNow+"cd /var/lib/k0s && cp -a etcd etcd.saved && umount etcd && mv -T etcd.saved etcd && "+
+				"systemctl start k0scontroller", cp3),
+		},
+		{
+			name: "one zone has two of three voters", finding: health.ZoneHasQuorum,
+			cause: func(s *site) {
+				members := controller(guide...)
+				for i, zone := range []string{"a", "a", "b"} {
+					members[i].labels = "topology.kubernetes.io/zone=" + zone
+				}
+				s.write(clusterFile{members: members})
+				user("ha-update")(s)
+			},
+			byHand: inOrder(resetFile, user("ha-update")), // the lab has no zones to move a controller to
+		},
+	}
+}
+
+func componentIncidents() []incident {
+	cp1, cp2 := guide[0], guide[1]
+	const restart = "systemctl restart --no-block k0scontroller"
+	return []incident{
+		{
 			name: "no scheduler runs", finding: health.ComponentDown,
 			cause: on("rm /var/lib/k0s/bin/kube-scheduler && pkill -x kube-scheduler", guide...),
+		},
+		{
+			name: "konnectivity doesn't run", finding: health.ComponentDown,
+			cause: on("rm /var/lib/k0s/bin/konnectivity-server && pkill -x konnectivity-se", cp2),
+		},
+		{
+			name: "every controller manager hangs", finding: health.ComponentDown,
+			cause: on("pkill -STOP -x kube-controller", guide...),
+		},
+		{
+			name: "an API server doesn't run", finding: health.APIServerDown,
+			cause: on("rm /var/lib/k0s/bin/kube-apiserver && pkill -KILL -x kube-apiserver", cp1),
+		},
+		{
+			name: "a wrong flag was added by hand", finding: health.APIServerDown,
+			cause: on(`sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {event-tttl: 2h}/' /etc/k0s/k0s.yaml && `+restart, cp2),
+		},
+		{
+			name: "k0s.yaml is invalid", finding: health.ConfigInvalid,
+			cause: on(`printf '\t{' >>/etc/k0s/k0s.yaml && `+restart, cp1),
+		},
+		{
+			name: "k0s's service was deleted", finding: health.K0sStopped,
+			cause: on("systemctl disable --now k0scontroller && rm /etc/systemd/system/k0scontroller.service && "+
+				"systemctl daemon-reload", cp2),
+		},
+		{
+			name: "an update was interrupted", finding: health.Interrupted,
+			cause: func(s *site) {
+				ctx, kill := context.WithCancel(s.t.Context())
+				defer kill()
+				go func() {
+					_, _ = s.host(cp1).Exec(ctx, "until [ -e /var/lib/k0s/kubectl-ha.update ]; do sleep 0.1; done", nil)
+					kill()
+				}()
+				s.run(ctx, haUpdate, "-f", "cluster.yaml", "--restart", "--yes")
+			},
+		},
+		{
+			name: "a removal was interrupted", finding: health.Interrupted,
+			cause: func(s *site) { s.killedAt("close-connections", haEject, cp2, "--yes", "--skip-snapshot") },
+			then:  inOrder(resetFile, user("ha-join")),
 		},
 	}
 }
 
 func etcdIncidents() []incident {
-	return []incident{}
+	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
+	const block = "iptables -%s INPUT -p tcp -m multiport --ports 2380 -j DROP"
+	return []incident{
+		{name: "etcd hangs", finding: health.EtcdDown, cause: on("pkill -STOP -x etcd", cp3)},
+		{name: "etcd's data is damaged", finding: health.EtcdDown, cause: func(s *site) { s.damageEtcd(cp1) }},
+		{name: "etcd's data was deleted", finding: health.DataLost, cause: on(stopNow+"rm -r /var/lib/k0s/etcd", cp2)},
+		{
+			name: "a controller was reinstalled", finding: health.DataLost,
+			cause: inOrder(each((*lab.Host).Reset, cp3), (*site).putHostFiles),
+		},
+		{
+			name: "a member was removed by hand", finding: health.MemberRemoved,
+			cause: func(s *site) { s.sh(cp1, "k0s etcd leave --peer-address "+s.host(cp2).Address().String()) },
+		},
+		{
+			name: "a member never started", finding: health.MemberUnstarted,
+			cause: func(s *site) {
+				s.eventually("etcd adds a learner", func(ctx context.Context) error {
+					_, err := s.etcd(cp1).MemberAddAsLearner(ctx, []string{"https://192.0.2.1:2380"})
+					return err
+				})
+			},
+		},
+		{
+			name: "a controller isn't in the file", finding: health.MemberUnlisted,
+			cause: func(s *site) { s.write(clusterFile{members: controller(cp1, cp2)}) }, then: resetFile,
+		},
+		{
+			name: "a firewall blocks one member", finding: health.EtcdIsolated,
+			cause: on(fmt.Sprintf(block, "I"), cp2), byHand: on(fmt.Sprintf(block, "D"), cp2),
+		},
+		{
+			name: "a firewall blocks all members", finding: health.EtcdIsolated,
+			cause: on(fmt.Sprintf(block, "I"), guide...), byHand: on(fmt.Sprintf(block, "D"), guide...),
+		},
+	}
 }
 
 func balancerIncidents() []incident {
+	const block = "iptables -%s OUTPUT -p tcp -d %s -j REJECT"
+	firewall := func(verb string) func(*site) {
+		return func(s *site) { s.sh(loadBalancer, fmt.Sprintf(block, verb, s.host(guide[2]).Address())) }
+	}
 	return []incident{
 		{name: "HAProxy is stopped", finding: health.HAProxyStopped, cause: on("systemctl stop haproxy", loadBalancer)},
+		{
+			name: "haproxy.cfg was overwritten", finding: health.HAProxyOutdated,
+			cause: on(`sed -i '/^# BEGIN /,/^# END /d' /etc/haproxy/haproxy.cfg && systemctl restart haproxy`, loadBalancer),
+		},
+		{
+			name: "a server was left drained", finding: health.BackendDrained,
+			cause: func(s *site) {
+				s.sh(loadBalancer, "echo set server kubeAPI_backend/"+guide[1]+" state drain | socat - "+haproxy.DefaultSocketPath)
+			},
+		},
+		{
+			name: "a firewall blocks HAProxy", finding: health.BackendDown, cause: firewall("I"), byHand: firewall("D"),
+		},
+		{
+			name: "the load balancer is off", finding: health.BalancerDown,
+			cause: each((*lab.Host).Kill, loadBalancer), byHand: each((*lab.Host).Start, loadBalancer),
+		},
+		{
+			name: "the load balancer was reinstalled", finding: health.HAProxyStopped,
+			cause: each((*lab.Host).Reset, loadBalancer),
+		},
 	}
 }

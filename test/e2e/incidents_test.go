@@ -40,6 +40,7 @@ type incident struct {
 func incidents() []incident {
 	return slices.Concat(
 		hostIncidents(),
+		componentIncidents(),
 		etcdIncidents(),
 		balancerIncidents(),
 	)

@@ -16,6 +16,9 @@ func installFlags(m member) []string {
 	if m.role != "worker" {
 		flags = append(flags, "--disable-components=coredns,metrics-server,update-prober")
 	}
+	if m.labels != "" {
+		flags = append(flags, "--labels="+m.labels)
+	}
 	return flags
 }
 

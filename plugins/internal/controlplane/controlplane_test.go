@@ -94,9 +94,8 @@ func TestInspect(t *testing.T) {
 
 	t.Run("unreadable files", func(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
-		w.Hosts["10.10.0.2"].Files[k0s.ConfigPath] = "\t{"
 		w.Hosts["10.10.1.2"].Files["/var/lib/k0s/pki/ca.crt"] = "nonsense"
-		machinetest.ExpectProblems(t, inspect(t, w, nil, nil).Problems(), "root@10.10.0.2:22: reading /etc/k0s/k0s.yaml: ",
+		machinetest.ExpectProblems(t, inspect(t, w, nil, nil).Problems(),
 			"root@10.10.1.2:22: reading /var/lib/k0s/pki/ca.crt: ")
 	})
 	t.Run("doesn't wait for k0s status", func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -92,7 +93,7 @@ func (i *inspector) readQuota(ctx context.Context) error {
 		i.metrics.etcdQuota.Reset()
 		return nil
 	}
-	i.metrics.etcdQuota.WithLabelValues().Set(float64(cmp.Or(note.EtcdQuota, 2<<30)))
+	i.metrics.etcdQuota.WithLabelValues().Set(float64(cmp.Or(note.EtcdQuota, health.DefaultQuota)))
 	return nil
 }
 

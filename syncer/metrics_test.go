@@ -1,18 +1,21 @@
 package syncer
 
 import (
+	"fmt"
 	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -97,6 +100,24 @@ func TestAlertTestsUseExistingSeries(t *testing.T) {
 		want := strings.TrimSuffix(match[1]+"}", "{}")
 		if want = strings.ReplaceAll(want, "10.10.4.11", "10.10.4.10"); !strings.Contains(have, "\n"+want+" ") {
 			t.Errorf("there's no %s in\n%s", want, have)
+		}
+	}
+}
+
+// TestAlertsHaveTheThresholdsOfTheDiagnosis checks that an alert fires when kubectl ha-status reports the problem.
+func TestAlertsHaveTheThresholdsOfTheDiagnosis(t *testing.T) {
+	rules, err := os.ReadFile("../manifests/components/prometheusrule/prometheusrule.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pattern, want := range map[string]float64{
+		`certificate_expiry\w+\) - time\(\) < (\d+) \* 86400`: health.RenewBefore.Hours() / 24,
+		`etcd_quota_bytes\) >= (\S+)`:                         health.QuotaWarning,
+	} {
+		matches := regexp.MustCompile(pattern).FindAllStringSubmatch(string(rules), -1)
+		differs := func(match []string) bool { return match[1] != fmt.Sprint(want) }
+		if len(matches) == 0 || slices.ContainsFunc(matches, differs) {
+			t.Errorf("got %q, want the threshold %v", matches, want)
 		}
 	}
 }

@@ -54,7 +54,8 @@ type seenChange struct {
 
 func newPage(o Options, controllers func() ([]Controller, bool)) *page {
 	return &page{
-		namespace: o.Namespace, identity: o.Identity, balancers: o.LoadBalancers, controllers: controllers, now: time.Now,
+		namespace: o.Namespace, identity: o.Identity, balancers: o.LoadBalancers, controllers: controllers,
+		now:      time.Now,
 		outcomes: map[string]seenOutcome{},
 	}
 }
@@ -95,7 +96,8 @@ func (p *page) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'")
+	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; "+
+		"form-action 'none'")
 	w.Header().Set("Cache-Control", "no-store")
 	_, _ = w.Write(b.Bytes()) // the client may have disconnected
 }
@@ -113,8 +115,8 @@ type pageView struct {
 
 type controllerView struct {
 	Controller
-	// State is serving, leaving, or waiting if a load balancer doesn't send it traffic yet. It's empty on replicas that aren't
-	// the leader.
+	// State is serving, leaving, or waiting if a load balancer doesn't send it traffic yet. It's empty on replicas that
+	// aren't the leader.
 	State string
 }
 
@@ -141,8 +143,9 @@ func (p *page) view() pageView {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	v := pageView{
-		Now: p.now().UTC(), Namespace: p.namespace, Identity: p.identity, Leader: p.leader, Leading: p.leader == p.identity,
-		Known: known, Changes: slices.Clone(p.changes),
+		Now: p.now().UTC(), Namespace: p.namespace, Identity: p.identity, Leader: p.leader,
+		Leading: p.leader == p.identity,
+		Known:   known, Changes: slices.Clone(p.changes),
 	}
 	var balancers []health.LoadBalancer
 	var address netip.Addr // the virtual one
@@ -212,8 +215,9 @@ func healthOf(lb LoadBalancer, o outcome) health.LoadBalancer {
 		}
 		check, _, _ := strings.Cut(s.Check, " ")
 		b.Servers = append(b.Servers, haproxy.ServerState{
-			Backend: s.Backend, Slot: s.Slot, Address: s.Address, Port: s.Port, Admin: haproxy.AdminState(s.Admin), Status: s.Status,
-			Check: check, CheckText: s.Check, Sessions: s.Sessions,
+			Backend: s.Backend, Slot: s.Slot, Address: s.Address, Port: s.Port, Admin: haproxy.AdminState(s.Admin),
+			Status: s.Status,
+			Check:  check, CheckText: s.Check, Sessions: s.Sessions,
 		})
 	}
 	return b

@@ -36,7 +36,7 @@ func (k external) Add(id, title string, servers, _ Servers) step.Step {
 	// missing returns the servers that the load balancer doesn't forward to. Only the active ones are running.
 	missing := func(ctx context.Context) (all, active []haproxy.BackendServer) {
 		list, _ := servers()
-		f := Probe(ctx, cp, list)
+		f := probe(ctx, cp, list)
 		for i, s := range list {
 			if f.Includes(f.Controllers[i]) {
 				continue
@@ -79,7 +79,7 @@ func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers
 	presented := map[int][]string{} // of all probes, because a single one may miss a server
 	condition := "the load balancer forwards to " + describe(servers)
 	return cp.AwaitEvery(ctx, probeInterval, condition, func(ctx context.Context) error {
-		f := Probe(ctx, cp, servers)
+		f := probe(ctx, cp, servers)
 		for port, certificates := range f.Presented {
 			presented[port] = append(presented[port], certificates...)
 		}
@@ -148,7 +148,7 @@ func (k external) Drain(title string, t Target) step.Step {
 
 // receives reports whether a test connection through the load balancer reached the controller.
 func receives(ctx context.Context, cp *controlplane.ControlPlane, t Target) bool {
-	f := Probe(ctx, cp, t.Servers)
+	f := probe(ctx, cp, t.Servers)
 	return slices.ContainsFunc(f.Controllers, func(c health.Serving) bool { return len(f.Missing(c)) < len(f.Ports) })
 }
 

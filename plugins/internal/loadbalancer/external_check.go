@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -67,9 +68,20 @@ func (k external) CheckRemoval(ctx context.Context) []error {
 		return problems
 	}
 	servers, _ := cp.MemberServers()
-	if unforwarded := Probe(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
+	if unforwarded := probe(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
 		return []error{fmt.Errorf("the load balancer %s doesn't forward %s to any of the other controllers: "+
 			"add them to it first", lb.Address, health.PortList(unforwarded))}
 	}
 	return nil
+}
+
+func (k external) Observe(ctx context.Context, voters []haproxy.BackendServer) *health.Endpoint {
+	return &health.Endpoint{URL: k.lb.APIServer(), Forwarding: new(probe(ctx, k.cp, voters))}
+}
+
+func (k external) Verification(servers Servers, _ health.Selection) (string, Check) {
+	return "forwarding", func(ctx context.Context) (string, error) {
+		list, _ := servers()
+		return outcome(probe(ctx, k.cp, list).Row())
+	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// probeConnections is how many test connections each controller opens to each port. With three controllers and random balancing, one in
-// 200,000 probes misses a controller.
+// probeConnections is how many test connections each controller opens to each port. With three controllers and random
+// balancing, one in 200,000 probes misses a controller.
 const probeConnections = 10
 
 // probeInterval is the time between two probes while a step waits for a change, which can take a user minutes.
@@ -25,9 +25,9 @@ const probeInterval = 2 * time.Second
 // probeParallel is how many test connections are open at the same time.
 const probeParallel = 40
 
-// Probe finds out which of the controllers receive connections from the load balancer. It opens test connections to the load balancer from
-// every reachable host, because some load balancers never forward a connection back to its source.
-func Probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.BackendServer) health.Forwarding {
+// probe finds out which of the controllers receive connections from the load balancer. It opens test connections to the
+// load balancer from every reachable host, because some load balancers never forward a connection back to its source.
+func probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.BackendServer) health.Forwarding {
 	lb := cp.File.LoadBalancer
 	f := health.Forwarding{Address: lb.Address, Ports: lb.Ports.List(), Presented: map[int][]string{}}
 	type test struct {

@@ -2,7 +2,10 @@ package loadbalancer
 
 import (
 	"context"
+	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -42,3 +45,22 @@ func (haProxy) RestartEffect() string { return "" }
 // CheckPorts and CheckRemoval leave it to LoadBalancer.Check and CheckRunning, which ask HAProxy itself.
 func (haProxy) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }
 func (haProxy) CheckRemoval(context.Context) []error                         { return nil }
+
+func (k haProxy) Observe(ctx context.Context, _ []haproxy.BackendServer) *health.Endpoint {
+	return &health.Endpoint{URL: k.lb.Config.APIServer(), VirtualAddress: k.lb.ObserveAddress(ctx)}
+}
+
+// Verification also checks that no HAProxy has other servers.
+func (k haProxy) Verification(servers Servers, selection health.Selection) (string, Check) {
+	return "HAProxy", func(ctx context.Context) (string, error) {
+		if err := k.lb.Ping(ctx); err != nil {
+			return "", err
+		}
+		list, _ := servers()
+		balancers := k.lb.Health(ctx)
+		for i := range balancers {
+			balancers[i].Expires = time.Time{} // only ha-init issues certificates, so this isn't a problem of this run
+		}
+		return outcome(health.LoadBalancers(balancers, list, time.Now(), selection))
+	}
+}

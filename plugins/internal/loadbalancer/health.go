@@ -31,8 +31,10 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		}
 		if err == nil && state.HasBlock && state.Runtime != nil {
 			b.Backends, b.Servers = state.Spec.BackendNames(), state.Runtime.Servers
-			if len(state.Runtime.Backend(haproxy.KonnectivityBackend)) == 0 { // controllers can run without konnectivity
-				b.Backends = slices.DeleteFunc(b.Backends, func(name string) bool { return name == haproxy.KonnectivityBackend })
+			// Controllers can run without konnectivity.
+			if i := slices.Index(b.Backends, haproxy.KonnectivityBackend); i >= 0 &&
+				len(state.Runtime.Backend(haproxy.KonnectivityBackend)) == 0 {
+				b.Backends = slices.Delete(b.Backends, i, i+1)
 			}
 		}
 		mu.Lock()
@@ -57,10 +59,12 @@ func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddre
 	return &health.VirtualAddress{Address: address.String(), Holders: lb.Holders(ctx), Unreachable: unreachable}
 }
 
-// Reach requests /readyz at the address that clients use, with the credentials of a client for the same API. If this machine can't
-// reach the address, for example because of a bastion, Reach tries again from an HAProxy host, and returns its name. If there's none, it uses
-// the given controller.
-func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller machine.Conn) (from string, err error) {
+// Reach requests /readyz at the address that clients use, with the credentials of a client for the same API. If this
+// machine can't reach the address, for example because of a bastion, Reach tries again from an HAProxy host, and
+// returns its name. If there's none, it uses the given controller.
+func (lb *LoadBalancer) Reach(
+	ctx context.Context, api *kube.Cluster, controller machine.Conn,
+) (from string, err error) {
 	ready := func(dial kube.DialFunc) error {
 		k, err := api.At(lb.Config.APIServer(), dial)
 		if err != nil {

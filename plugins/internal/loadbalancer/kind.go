@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -33,7 +34,17 @@ type Kind interface {
 	CheckPorts(ctx context.Context, hosts []*machine.Machine, running bool) []error
 	// CheckRemoval returns an error if clients would lose the API without the controllers that leave.
 	CheckRemoval(ctx context.Context) []error
+
+	// Observe finds out where connections to the cluster's address go. It doesn't set Balancers and Reach.
+	Observe(ctx context.Context, voters []haproxy.BackendServer) *health.Endpoint
+	// Verification returns the check that clients can use the active servers, and its name.
+	Verification(servers Servers, selection health.Selection) (name string, check Check)
 }
+
+// Check returns a text for the progress output, or an error that says what's unhealthy.
+type Check = func(context.Context) (string, error)
+
+func outcome(row health.Row) (string, error) { return row.Summary, row.Err() }
 
 // The IDs of steps are the same for all kinds.
 const (
@@ -51,9 +62,9 @@ func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlan
 	case lb.Config.None:
 		lb.Kind = none{base}
 	case lb.Config.CPLB:
-		lb.Kind = cplb{base}
+		lb.Kind = cplb{floating{base}}
 	case lb.Config.OnControllers:
-		lb.Kind = onControllers{base}
+		lb.Kind = onControllers{floating{base}}
 	case lb.Config.Command != "":
 		lb.Kind = scripted{external{base}}
 	case lb.Config.External():

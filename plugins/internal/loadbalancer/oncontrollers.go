@@ -67,7 +67,7 @@ func inNetwork(m *controlplane.Controller, address netip.Addr) bool {
 
 // onControllers is an address that the user's keepalived or kube-vip moves between the controllers, or the own address
 // of one of them.
-type onControllers struct{ unmanaged }
+type onControllers struct{ floating }
 
 // Add waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running.
 // Controllers join without it, but workers and clients need it.

@@ -5,8 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -92,8 +95,39 @@ func (none) RestartEffect() string { return "kubectl can't connect while its con
 
 func (none) CheckAddress(context.Context, []*machine.Machine) []error { return nil }
 
+func (none) Observe(context.Context, []haproxy.BackendServer) *health.Endpoint {
+	return &health.Endpoint{}
+}
+
+func (k none) Verification(servers Servers, _ health.Selection) (string, Check) {
+	return "API servers", func(ctx context.Context) (string, error) {
+		list, _ := servers()
+		ready := func(ctx context.Context, m *controlplane.Controller) error {
+			isActive := func(s haproxy.BackendServer) bool { return s.Active && s.Address == m.Address }
+			if !slices.ContainsFunc(list, isActive) {
+				return nil
+			}
+			return m.Ready(ctx)
+		}
+		return "all ready", machine.Each(ctx, k.cp.Controllers, k.cp.Parallel, ready)
+	}
+}
+
+// floating is the base of the kinds with which one of the controllers has the address.
+type floating struct{ unmanaged }
+
+func (k floating) Observe(ctx context.Context, _ []haproxy.BackendServer) *health.Endpoint {
+	return &health.Endpoint{URL: k.lb.APIServer(), VirtualAddress: k.cp.ObserveAddress(ctx)}
+}
+
+func (k floating) Verification(Servers, health.Selection) (string, Check) {
+	return "virtual address", func(ctx context.Context) (string, error) {
+		return outcome(k.cp.ObserveAddress(ctx).Row())
+	}
+}
+
 // cplb is k0s's own control plane load balancing. It's part of k0s.yaml, so the package controlplane configures it.
-type cplb struct{ unmanaged }
+type cplb struct{ floating }
 
 func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []error {
 	address, err := netip.ParseAddr(k.lb.Address)

@@ -4,19 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -137,45 +133,8 @@ func (op *Operation) CheckAPI(ctx context.Context) (string, error) {
 	return text, err
 }
 
-// CheckServers returns the check that every HAProxy has these servers, and no others. Servers that aren't active can be down. For a load
-// balancer that the user manages, it checks that it forwards to these servers. If the controllers have the address themselves, it checks
-// that one of them has it. Without any load balancer, it checks the API servers themselves.
+// CheckServers returns the check that clients can use these servers. Those that aren't active can be down.
 func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
-	if lb := op.LoadBalancer.Config; lb.CPLB || lb.OnControllers {
-		return Check{"virtual address", func(ctx context.Context) (string, error) {
-			row := op.ControlPlane.ObserveAddress(ctx).Row()
-			return row.Summary, row.Err()
-		}}
-	}
-	if op.LoadBalancer.Config.None {
-		return Check{"API servers", func(ctx context.Context) (string, error) {
-			list, _ := servers()
-			return "all ready", machine.Each(ctx, op.ControlPlane.Controllers, op.Settings.Parallel,
-				func(ctx context.Context, m *controlplane.Controller) error {
-					if !slices.ContainsFunc(list, func(s haproxy.BackendServer) bool { return s.Active && s.Address == m.Address }) {
-						return nil
-					}
-					return m.Ready(ctx)
-				})
-		}}
-	}
-	if op.LoadBalancer.Config.External() {
-		return Check{"forwarding", func(ctx context.Context) (string, error) {
-			list, _ := servers()
-			row := loadbalancer.Probe(ctx, op.ControlPlane, list).Row()
-			return row.Summary, row.Err()
-		}}
-	}
-	return Check{"HAProxy", func(ctx context.Context) (string, error) {
-		if err := op.LoadBalancer.Ping(ctx); err != nil {
-			return "", err
-		}
-		list, _ := servers()
-		balancers := op.LoadBalancer.Health(ctx)
-		for i := range balancers {
-			balancers[i].Expires = time.Time{} // only ha-init issues certificates, so this isn't a problem of this run
-		}
-		row := health.LoadBalancers(balancers, list, time.Now(), op.Options.Selection())
-		return row.Summary, row.Err()
-	}}
+	name, check := op.LoadBalancer.Verification(servers, op.Options.Selection())
+	return Check{name, check}
 }

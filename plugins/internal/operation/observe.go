@@ -44,7 +44,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 			ask(func(ctx context.Context) { _, reach = lb.Reach(ctx, ready, listed[0].Conn) })
 		}
 	})
-	ask(func(ctx context.Context) { s.Endpoint = op.observeEndpoint(ctx, s.Etcd) })
+	ask(func(ctx context.Context) { s.Endpoint = lb.Observe(ctx, votersOf(s.Etcd)) })
 	asking.Wait()
 	if user := op.Options.userAPI; user != nil && objects == unknown { // SSH may be all that fails
 		ask(func(ctx context.Context) { objects = ObserveObjects(ctx, user) })
@@ -72,27 +72,14 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	return s
 }
 
-// observeEndpoint finds out where connections to the cluster's address go.
-func (op *Operation) observeEndpoint(ctx context.Context, s etcd.State) *health.Endpoint {
-	cp, lb := op.ControlPlane, op.LoadBalancer
-	e := &health.Endpoint{URL: lb.Config.APIServer()}
-	switch {
-	case lb.Config.None:
-		e.URL = ""
-	case lb.Config.CPLB || lb.Config.OnControllers:
-		e.VirtualAddress = cp.ObserveAddress(ctx)
-	case lb.Config.External():
-		var voters []haproxy.BackendServer
-		for _, m := range s.Members {
-			if address, err := ipaddr.Parse(m.PeerHost()); err == nil && !m.Idle() {
-				voters = append(voters, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: true})
-			}
+func votersOf(s etcd.State) []haproxy.BackendServer {
+	var voters []haproxy.BackendServer
+	for _, m := range s.Members {
+		if address, err := ipaddr.Parse(m.PeerHost()); err == nil && !m.Idle() {
+			voters = append(voters, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: true})
 		}
-		e.Forwarding = new(loadbalancer.Probe(ctx, cp, voters))
-	default:
-		e.VirtualAddress = lb.ObserveAddress(ctx)
 	}
-	return e
+	return voters
 }
 
 // ObserveObjects reads the objects that matter for the health of the control plane.

@@ -28,10 +28,12 @@ func (d *diagnosis) expiring(c Controller) Findings {
 		if ca.Expires.Before(d.Now()) {
 			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts)
 		}
-		findings.add(f.detail(d.expiryOf(ca)).fix(
-			byHand("k0s doesn't renew CAs. Replace it on all controllers: https://docs.k0sproject.io/stable/troubleshooting/"+
-				"certificate-authorities/"),
-			d.command("", "ha-update", "--restart")))
+		renew := byHand("k0s doesn't renew CAs. Sign pki/%s again with the same key, and copy it to all controllers.", ca.File)
+		if ca.File == "ca.crt" { // every kubelet and every kubeconfig has a copy
+			renew = byHand("k0s doesn't renew CAs. Replace it on all hosts, as its documentation says: " +
+				"https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/")
+		}
+		findings.add(f.detail(d.expiryOf(ca)).fix(renew, d.command("", "ha-update", "--restart")))
 	}
 	if first, found := firstToExpire(c.Certificates, false); found && first.Expires.Sub(d.Now()) < RenewBefore {
 		f := finding(CertificateExpiring, Warning, c.Name, "k0s's certificates expire soon on "+theHosts)

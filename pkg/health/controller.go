@@ -17,9 +17,13 @@ type cause func(Controller) *Finding
 // checkControllers finds the first cause that applies to each controller.
 func (d *diagnosis) checkControllers() {
 	if d.isNew() {
-		f := finding(NoControlPlane, Problem, "", "there's no control plane yet").
-			fix(d.command("To set it up", "ha-init")).
-			otherwise(d.command("To restore a backup instead", "ha-recover", "--from-backup", "BACKUP"))
+		setUp := d.command("To set up a new one", "ha-init")
+		restore := d.command("To restore a backup", "ha-recover", "--from-backup", "BACKUP")
+		f := finding(NoControlPlane, Problem, "", "there's no control plane yet").fix(setUp).otherwise(restore)
+		if d.CA() != "" {
+			f = finding(NoControlPlane, Problem, "", "no controller has etcd data").
+				detail("If it's on another disk, mount that.").fix(restore).otherwise(setUp)
+		}
 		for _, c := range d.Controllers {
 			d.blame(c, f)
 		}
@@ -39,10 +43,10 @@ func (d *diagnosis) checkControllers() {
 	}
 }
 
-// isNew reports whether no controller has anything of a cluster.
+// isNew reports whether no controller has etcd data, or works without it.
 func (d *diagnosis) isNew() bool {
 	return len(d.Controllers) > 0 && !slices.ContainsFunc(d.Controllers, func(c Controller) bool {
-		return c.SSH != nil || c.CA != "" || c.EtcdData
+		return c.SSH != nil || c.EtcdData || c.CA != "" && c.API == nil
 	})
 }
 
@@ -58,7 +62,11 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 	case c.SSH.Kind != Unreachable || c.Serves || !anyResponds:
 		return new(sshFailed(c.Host))
 	}
-	f := finding(HostDown, Problem, c.Name, "there's no response from "+theHosts+"%s", d.quorumLoss()).detail(c.SSH.Text)
+	name := c.Name
+	if isMember {
+		name = member.Argument()
+	}
+	f := finding(HostDown, Problem, name, "there's no response from "+theHosts+"%s", d.quorumLoss()).detail(c.SSH.Text)
 	remove := d.replace("If it's lost for good", c)[0]
 	if !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost() {
 		remove = byHand("It isn't an etcd member. If you no longer need it, delete its entry from %s.", d.Selection.file())

@@ -55,7 +55,7 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 
 func sshFailed(h Host) Finding {
 	return finding(SSHFailed, Unknown, h.Name, "SSH to "+theHosts+" fails").detail(h.SSH.Text).
-		fix(byHand("Check that ssh works from this machine, with the same user and key."))
+		fix(byHand("Check that ssh works from this machine, with the same user and key. For a slow host, raise --timeout."))
 }
 
 func powerOn() Action {

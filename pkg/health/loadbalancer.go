@@ -161,7 +161,7 @@ func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair
 			outdated("%s has no server for %s.", b.Name, c.Name)
 		case slices.ContainsFunc(own, func(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready }):
 			findings.add(finding(BackendDrained, Problem, c.Name, "HAProxy on %s sends no traffic to "+theHosts, b.Name).
-				detail(lines[0]).fix(run("Unless you're working on it", repair.Command...)))
+				fix(run("Unless you're working on it", repair.Command...)))
 		default:
 			findings.add(finding(BackendDown, Problem, c.Name, "the health checks of HAProxy on %s fail for "+theHosts, b.Name).
 				detail(lines[0]).fix(byHand("If k0s runs there, repair the network between them, and check the firewalls.")))

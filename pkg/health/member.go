@@ -18,6 +18,8 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	switch {
 	case d.markedForRemoval(c.Name) && !d.busy():
 		return new(d.unfinishedRemoval(c.Name))
+	case len(d.Etcd.Members) == 0 && c.CA != "" && c.API == nil && !c.EtcdData:
+		return new(finding(NotChecked, Unknown, c.Name, "k0s doesn't run its own etcd on "+theHosts))
 	case voter && !c.EtcdData:
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").

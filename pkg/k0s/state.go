@@ -69,11 +69,17 @@ if [ -d "$data/etcd/" ]; then
 	stat -f -c 'disk %a %S %d %c' "$data/etcd/"
 	[ -w "$data/etcd/" ] || echo read-only
 fi
+cd "$data/pki" || exit
 for name; do
-	[ ! -f "$data/pki/$name.key" ] || echo "key $name"
-	(open_file "$data/pki/$name.crt" && sed "s|^|$name.crt |" <&3) 2>/dev/null
+	shift
+	[ ! -f "$name.key" ] || echo "key $name"
+	if [ -L "$name.crt" ]; then
+		(open_file "$name.crt" && sed "s|^|$name.crt:|" <&3) 2>/dev/null
+	elif [ -f "$name.crt" ]; then
+		set -- "$@" "$name.crt" # a single process for all files is much faster
+	fi
 done
-echo end`
+grep -s '' /dev/null "$@" || :`
 
 // State returns the state of a controller. The lock file is the one that commands hold while they change it.
 func (n *Instance) State(ctx context.Context, lock string) (State, error) {
@@ -94,7 +100,7 @@ func (n *Instance) State(ctx context.Context, lock string) (State, error) {
 func parseState(out, etcdDir string) State {
 	values := map[string][]string{}
 	for line := range strings.Lines(out) {
-		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		key, value, _ := strings.Cut(strings.TrimSpace(strings.Replace(line, ".crt:", ".crt ", 1)), " ")
 		values[key] = append(values[key], value)
 	}
 	text := func(key string) string { return strings.Join(values[key], "\n") }

@@ -11,13 +11,14 @@ import (
 
 const commandName = "kubectl ha-status"
 
-const long = `Show whether the control plane is healthy, and how to fix each problem.
+const long = `Show whether the control plane is healthy. For each problem, the command names the cause and the fix.
 
-The command checks the load balancers, API servers, etcd, Nodes, hosts and the syncer. With -f, it also works while the
-API is down, and compares the settings of all hosts with the file.
-Without -f, it finds the hosts through your kubeconfig.
+It checks the hosts, certificates, etcd, k0s's components, the load balancers, the Nodes and the syncer. With -f, it
+also works while the API is down, and compares the settings of all hosts with the file. Without -f, it finds the hosts
+through your kubeconfig.
 
-The exit code is 0 if everything is healthy, 1 if there are problems, and 4 if something couldn't be checked.`
+The exit code is 0 if everything is healthy, 1 if there are problems, and 4 if something couldn't be checked. Warnings
+don't change it.`
 
 const example = `  # Check the current kubeconfig's cluster
   kubectl ha-status

@@ -120,7 +120,7 @@ func (s *site) rerunDuringStart(joiner string) {
 	target := s.host(joiner).Address().String()
 	s.killedAt("join: waiting", haJoin, target)
 	s.sh(joiner, "until pkill -STOP kube-apiserver; do sleep 0.1; done; systemd-run --on-active=35s pkill -CONT kube-apiserver")
-	s.says(s.status(1, "-f", "cluster.yaml"), joiner+" ("+target+") is a controller, but isn't in cluster.yaml", "kubectl ha-join -f cluster.yaml "+target)
+	s.says(s.status(1, "-f", "cluster.yaml"), "kubectl ha-join "+target+" -f cluster.yaml")
 	s.haJoin(0, target)
 	s.checkEntry(joiner)
 	s.checkControlPlane(5)

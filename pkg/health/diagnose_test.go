@@ -1,0 +1,444 @@
+package health
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/test/golden"
+)
+
+const day = 24 * time.Hour
+
+// load reads the output of `kubectl ha-status -o snapshot`.
+func load(t testing.TB, path string) *Snapshot {
+	t.Helper()
+	s := &Snapshot{}
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, s)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// healthy is a snapshot of a real control plane with the controllers cp1, cp2 and cp3, and one HAProxy. Its methods
+// break it. They take a controller's index.
+type healthy struct{ *Snapshot }
+
+func (s healthy) member(i int) etcd.Member {
+	member, _ := s.Controllers[i].Member(s.Etcd.Members)
+	return member
+}
+
+func (s healthy) eachView(change func(*etcd.View)) {
+	for id, view := range s.Etcd.Views {
+		change(&view)
+		s.Etcd.Views[id] = view
+	}
+}
+
+func (s healthy) balancer() *LoadBalancer { return &s.Endpoint.Balancers[0] }
+
+func (s healthy) eachServer(i int, change func(*haproxy.ServerState)) {
+	for j, server := range s.balancer().Servers {
+		if server.Address == s.Controllers[i].Address {
+			change(&s.balancer().Servers[j])
+		}
+	}
+}
+
+// failAPI stops an API server, which HAProxy notices.
+func (s healthy) failAPI(i int) {
+	s.Controllers[i].API = &Cause{Failed, "connection refused"}
+	s.eachServer(i, func(server *haproxy.ServerState) { server.Status, server.CheckText = "DOWN", "L4CON" })
+}
+
+// failEtcd stops etcd members with everything that needs them.
+func (s healthy) failEtcd(indexes ...int) {
+	for _, i := range indexes {
+		delete(s.Etcd.Views, s.Controllers[i].MemberID)
+		s.Controllers[i].MemberID = 0
+		s.failAPI(i)
+	}
+	if len(s.Etcd.Views) < 2 {
+		s.loseQuorum()
+	}
+	if len(s.Etcd.Views) == 0 {
+		s.Etcd.Members = nil
+	}
+}
+
+func (s healthy) loseQuorum() {
+	s.eachView(func(v *etcd.View) { v.Status.Leader, v.ReadErr = 0, errors.New("it has no leader") })
+	for i := range s.Controllers {
+		s.failAPI(i)
+		s.Controllers[i].Missing = []string{"kube-scheduler"}
+	}
+	s.Objects = &Objects{Unknown: &Cause{Unreachable, "no API server is ready"}}
+}
+
+func (s healthy) stop(indexes ...int) {
+	s.failEtcd(indexes...)
+	for _, i := range indexes {
+		s.Controllers[i].Service = "inactive"
+	}
+}
+
+func (s healthy) powerOff(indexes ...int) {
+	s.failEtcd(indexes...)
+	for _, i := range indexes {
+		c := s.Controllers[i]
+		host := Host{Name: c.Target, Target: c.Target, SSH: &Cause{Unreachable, "no route to host"}}
+		s.Controllers[i] = Controller{Host: host, Address: c.Address, Listed: true}
+	}
+}
+
+func (s healthy) removeMember(i int) {
+	id := s.member(i).ID
+	s.failEtcd(i)
+	removed := func(m etcd.Member) bool { return m.ID == id }
+	s.Etcd.Members = slices.DeleteFunc(s.Etcd.Members, removed)
+	s.eachView(func(v *etcd.View) { v.Members = s.Etcd.Members })
+}
+
+func (s healthy) wipe(i int) {
+	s.stop(i)
+	c := s.Controllers[i]
+	c.Service = ""
+	s.Controllers[i] = Controller{Host: c.Host, Address: c.Address, Listed: true}
+}
+
+// move gives a controller another address, on the host and in the cluster file.
+func (s healthy) move(i int) {
+	address := netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})
+	s.Controllers[i].Address, s.Controllers[i].Addresses = address, []netip.Addr{address}
+	s.differ(i)
+}
+
+func (s healthy) differ(i int) {
+	s.Settings.Changes, s.Settings.Hosts = "Changes on ...", append(s.Settings.Hosts, s.Controllers[i].Name)
+}
+
+// expire changes when a certificate expires on all controllers.
+func (s healthy) expire(file string, left time.Duration) {
+	for _, c := range s.Controllers {
+		i := slices.IndexFunc(c.Certificates, func(c k0s.Certificate) bool { return c.File == file })
+		c.Certificates[i].Expires = s.Now().Add(left)
+	}
+}
+
+// fill sets the size of the database, and how much of it is in use, in percent of the quota.
+func (s healthy) fill(size, inUse int64, alarms ...string) {
+	s.eachView(func(v *etcd.View) {
+		v.Status.DBQuota, v.Status.DBSize, v.Status.DBInUse = 100e6, size*1e6, inUse*1e6
+		for _, alarm := range alarms {
+			v.Status.Alarms = append(v.Status.Alarms, etcd.Alarm{Member: s.member(1).ID, Type: alarm})
+		}
+	})
+}
+
+func (s healthy) addSyncer(result string, renewed time.Duration, servers ...kube.ServerStatus) {
+	s.Objects.SyncerRenewed = s.Now().Add(-renewed)
+	s.Objects.Syncer = []kube.SyncerStatus{{
+		LoadBalancer: "lb1", Result: result, Message: "details", Servers: servers, Since: metav1.NewTime(s.Now().Add(-day)),
+	}}
+}
+
+func (s healthy) addWorker(node kube.Node, host Host) {
+	node.Name, host.Name, host.Node = "w1", "w1", "w1"
+	host.ClockOffset = s.Controllers[0].ClockOffset
+	s.Objects.Nodes, s.Workers = append(s.Objects.Nodes, node), append(s.Workers, host)
+}
+
+// forwarding replaces HAProxy with a load balancer that doesn't forward a port to the controllers with these indexes.
+func (s healthy) forwarding(port int, except ...int) {
+	f := &Forwarding{Address: "192.0.2.100", Ports: []int{6443, 8132, 9443}, Presented: map[int][]string{}}
+	for i, c := range s.Controllers {
+		serving := Serving{Name: c.Name, Certificates: map[int]string{}}
+		for _, p := range f.Ports {
+			serving.Certificates[p] = fmt.Sprint(c.Name, p)
+			if p != port || !slices.Contains(except, i) {
+				f.Presented[p] = append(f.Presented[p], serving.Certificates[p])
+			}
+		}
+		f.Controllers = append(f.Controllers, serving)
+	}
+	s.Endpoint.Balancers, s.Endpoint.Forwarding = nil, f
+}
+
+type situation struct {
+	name   string
+	want   ID // the only finding; empty for none
+	change func(s healthy)
+}
+
+func situations() []situation {
+	refused := &Cause{Failed, "connection refused"}
+	return []situation{
+		{"healthy", "", func(healthy) {}},
+		{"new hosts", NoControlPlane, func(s healthy) { s.wipe(0); s.wipe(1); s.wipe(2); s.balancer().Running = false }},
+		{"all data was deleted", NoControlPlane, func(s healthy) {
+			s.stop(0, 1, 2)
+			s.Controllers[0].EtcdData, s.Controllers[1].EtcdData, s.Controllers[2].EtcdData = false, false, false
+		}},
+		{"a controller is off", HostDown, func(s healthy) {
+			s.powerOff(2)
+			s.addSyncer(kube.SyncerUnchecked, 0, kube.ServerStatus{Name: "cp3", State: kube.ServerDown})
+			s.Objects.Nodes = []kube.Node{{Name: "cp3", ControlPlane: true}}
+		}},
+		{"two controllers are off", HostDown, func(s healthy) { s.powerOff(1, 2) }},
+		{"only SSH fails", SSHFailed, func(s healthy) { s.powerOff(2); s.Controllers[2].Serves = true }},
+		{"this machine is offline", SSHFailed, func(s healthy) { s.powerOff(0, 1, 2); s.balancer().SSH = refused }},
+		{"k0s is stopped", K0sStopped, func(s healthy) { s.stop(1) }},
+		{"k0s is stopped everywhere", K0sStopped, func(s healthy) { s.stop(0, 1, 2) }},
+		{"k0s is stopped with OpenRC", K0sStopped, func(s healthy) { s.stop(1); s.Controllers[1].InitSystem = "openrc" }},
+		{"k0s starts", K0sStarting, func(s healthy) { s.failEtcd(1); s.Controllers[1].Uptime = time.Second }},
+		{"k0s starts, but waits for a quorum", HostDown, func(s healthy) { s.powerOff(0, 2); s.Controllers[1].Uptime = time.Second }},
+		{"k0s is disabled", K0sDisabled, func(s healthy) { s.Controllers[0].Disabled = true }},
+		{"k0s.yaml is invalid", ConfigInvalid, func(s healthy) { s.Controllers[0].Config = refused; s.differ(0) }},
+		{"a disk is full", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.Free = 0 }},
+		{"a disk is almost full", DiskFull, func(s healthy) { s.Controllers[0].Disk.Free = 500e6 }},
+		{"a disk is read-only", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.ReadOnly = true }},
+		{"a clock is years ahead", ClockSkew, func(s healthy) { s.Controllers[2].ClockOffset = 1000 * day }},
+		{"this machine's clock is years ahead", "", func(s healthy) {
+			s.Taken = s.Taken.Add(1000 * day)
+			for i := range s.Controllers {
+				s.Controllers[i].ClockOffset -= 1000 * day
+			}
+			s.balancer().ClockOffset -= 1000 * day
+		}},
+		{"another cluster", OtherCluster, func(s healthy) { s.failEtcd(0); s.Controllers[0].CA = "other" }},
+		{"a wrong privateAddress", AddressWrong, func(s healthy) { s.Controllers[1].Address = netip.MustParseAddr("192.0.2.1") }},
+		{"a new address", AddressChanged, func(s healthy) { s.failEtcd(1); s.move(1) }},
+		{"new addresses everywhere", AddressChanged, func(s healthy) { s.failEtcd(0, 1, 2); s.move(0); s.move(1); s.move(2) }},
+		{"one zone has the quorum", ZoneHasQuorum, func(s healthy) {
+			s.Controllers[0].Zone, s.Controllers[1].Zone, s.Controllers[2].Zone = "a", "b", "a"
+		}},
+
+		{"a command is running", CommandRunning, func(s healthy) {
+			s.Controllers[0].LockedBy, s.Controllers[0].Unfinished = "anna@laptop", &Record{Command: "ha-update"}
+			s.eachServer(0, func(server *haproxy.ServerState) { server.Admin = haproxy.Drain })
+		}},
+		{"an interrupted update", Interrupted, func(s healthy) {
+			s.stop(0)
+			s.differ(0)
+			s.Controllers[0].Unfinished, s.Objects.Interrupted = &Record{Command: "ha-update"}, "ha-update"
+		}},
+		{"an interrupted removal", Interrupted, func(s healthy) { s.removeMember(1); s.object("cp2").DrainedBy = EjectMark }},
+		{"an interrupted recovery", Interrupted, func(s healthy) {
+			s.stop(0, 1, 2)
+			s.Controllers[0].Unfinished = &Record{Command: "ha-recover", Isolated: true}
+		}},
+		{"an abandoned recovery", Interrupted, func(s healthy) {
+			s.stop(0)
+			s.Controllers[0].Unfinished = &Record{Command: "ha-recover", Isolated: true}
+		}},
+		{"only a Lease is left", Interrupted, func(s healthy) { s.Objects.Interrupted = "ha-init" }},
+		{"a Lease names another program", "", func(s healthy) { s.Objects.Interrupted = "delete nodes --all" }},
+		{"autopilot upgrades a controller", Upgrading, func(s healthy) {
+			s.stop(1)
+			s.Controllers[0].Version = "v9"
+			s.Objects.Upgrade = &Upgrade{"v9", []kube.ControlNode{{Name: "cp1", Version: "v9"}, {Name: "cp2", Upgrading: true}}}
+		}},
+
+		{"certificates expire soon", CertificateExpiring, func(s healthy) { s.expire("etcd/peer.crt", 29*day) }},
+		{"certificates have expired", CertificateExpired, func(s healthy) { s.failEtcd(0, 1, 2); s.expire("server.crt", -17*time.Minute) }},
+		{"a CA expires soon", CAExpiring, func(s healthy) { s.expire("etcd/ca.crt", 3*day) }},
+		{"a CA has expired", CAExpired, func(s healthy) { s.failEtcd(0, 1, 2); s.expire("ca.crt", -day); s.expire("server.crt", -day) }},
+
+		{"a controller is new", NotJoined, func(s healthy) {
+			s.removeMember(2)
+			s.wipe(2)
+			*s.object("cp3") = kube.EtcdMember{}
+			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
+		}},
+		{"a join lacks a file", JoinUnfinished, func(s healthy) {
+			s.failAPI(2)
+			c := &s.Controllers[2]
+			c.Listed, c.Token, c.Crashing, c.LastError = false, true, true, "open /etc/k0s/audit.yaml: no such file"
+		}},
+		{"a controller was reinstalled", DataLost, func(s healthy) { s.wipe(2) }},
+		{"a member was removed by hand", MemberRemoved, func(s healthy) { s.removeMember(2) }},
+		{"a controller isn't in the file", MemberUnlisted, func(s healthy) { s.Controllers[2].Listed = false }},
+		{"a member never started", MemberUnstarted, func(s healthy) {
+			s.Etcd.Members = append(s.Etcd.Members, etcd.Member{ID: 0xd4, PeerURLs: []string{"https://192.0.2.1:2380"}, Learner: true})
+		}},
+		{"objects of a removed controller", StaleObject, func(s healthy) {
+			s.Objects.EtcdMembers = append(s.Objects.EtcdMembers, kube.EtcdMember{Name: "cp4", MemberID: "d4", Joined: true})
+			s.Objects.Nodes = []kube.Node{{Name: "cp4", ControlPlane: true}}
+		}},
+		{"etcd hangs", EtcdDown, func(s healthy) { s.failEtcd(0) }},
+		{"etcd's data is damaged", EtcdDown, func(s healthy) { s.failEtcd(0); s.Controllers[0].LastError = "invalid database" }},
+		{"a firewall blocks all members", EtcdIsolated, healthy.loseQuorum},
+		{"members disagree", EtcdDisagrees, func(s healthy) { s.eachView(func(v *etcd.View) { v.Status.Cluster = v.Status.ID }) }},
+		{"a member is corrupt", EtcdCorrupt, func(s healthy) { s.fill(1, 1, etcd.Corrupt); s.failAPI(0); s.failAPI(1); s.failAPI(2) }},
+		{"etcd is at 79%", "", func(s healthy) { s.fill(79, 79) }},
+		{"etcd is fragmented", EtcdAlmostFull, func(s healthy) { s.fill(80, 20) }},
+		{"etcd is almost full", EtcdAlmostFull, func(s healthy) { s.fill(95, 90) }},
+		{"etcd is full and fragmented", EtcdFull, func(s healthy) { s.fill(100, 20, etcd.NoSpace) }},
+		{"etcd is full", EtcdFull, func(s healthy) { s.fill(100, 99, etcd.NoSpace); s.Controllers[0].Missing = []string{"kube-scheduler"} }},
+		{"only the alarm is left", EtcdFull, func(s healthy) { s.fill(50, 50, etcd.NoSpace) }},
+		{"a disk is slow", EtcdSlow, func(s healthy) {
+			s.Controllers[0].Performance = &etcd.Performance{Syncs: 5000, SyncTime: 40 * time.Millisecond}
+		}},
+		{"the leader changes often", EtcdSlow, func(s healthy) {
+			s.Controllers[0].Performance = &etcd.Performance{Started: s.Now().Add(-3 * time.Hour), LeaderChanges: 9}
+		}},
+
+		{"an API server crashes", APIServerDown, func(s healthy) { s.failAPI(0); s.Controllers[0].LastError = "unknown flag" }},
+		{"no scheduler runs", ComponentDown, func(s healthy) {
+			for i := range s.Controllers {
+				s.Controllers[i].Missing = []string{"kube-scheduler"}
+			}
+		}},
+		{"no controller manager leads", ComponentDown, func(s healthy) { s.Objects.Leaders["kube-controller-manager"] = s.Now().Add(-time.Hour) }},
+		{"no agent is connected", NoAgents, func(s healthy) { s.Controllers[0].Konnectivity = refused }},
+		{"different versions", VersionsDiffer, func(s healthy) { s.Settings.Versions[0] = "v1.35.0+k0s.0" }},
+		{"the file was changed", SettingsDiffer, func(s healthy) { s.differ(0) }},
+
+		{"the load balancer is off", BalancerDown, func(s healthy) {
+			s.balancer().SSH, s.Endpoint.Reach = &Cause{Unreachable, "no route to host"}, refused
+			s.addWorker(kube.Node{}, Host{Service: "active"})
+			s.addSyncer("error", 0)
+		}},
+		{"HAProxy is stopped", HAProxyStopped, func(s healthy) {
+			s.balancer().Running, s.Endpoint.Reach, s.Controllers[0].Konnectivity = false, refused, refused
+			s.Endpoint.VirtualAddress = &VirtualAddress{Address: "192.0.2.100"}
+		}},
+		{"HAProxy lacks a server", HAProxyOutdated, func(s healthy) {
+			s.eachServer(1, func(server *haproxy.ServerState) { server.Address = netip.MustParseAddr("192.0.2.1") })
+		}},
+		{"a server is drained", BackendDrained, func(s healthy) { s.eachServer(1, func(server *haproxy.ServerState) { server.Admin = haproxy.Drain }) }},
+		{"an annotation drains a server", BackendDrained, func(s healthy) {
+			s.eachServer(1, func(server *haproxy.ServerState) { server.Admin = haproxy.Drain })
+			s.object("cp2").DrainedBy = "anna"
+		}},
+		{"a firewall blocks HAProxy", BackendDown, func(s healthy) { s.failAPI(1); s.Controllers[1].API = nil }},
+		{"the health check certificate expires soon", CheckCertificate, func(s healthy) { s.balancer().Expires = s.Now().Add(12 * day) }},
+		{"no host has the address", AddressUnassigned, func(s healthy) {
+			s.Endpoint.VirtualAddress, s.Endpoint.Reach = &VirtualAddress{Address: "192.0.2.100"}, refused
+		}},
+		{"two hosts have the address", AddressDuplicate, func(s healthy) {
+			s.Endpoint.VirtualAddress = &VirtualAddress{Address: "192.0.2.100", Holders: []string{"lb1", "lb2"}}
+		}},
+		{"an external load balancer lacks a port", NotForwarded, func(s healthy) { s.forwarding(8132, 0, 1, 2) }},
+		{"an external load balancer lacks a server", NotForwarded, func(s healthy) { s.forwarding(9443, 1) }},
+		{"an external load balancer prefers idle API servers", "", func(s healthy) { s.forwarding(6443, 0, 2) }},
+		{"a firewall blocks this machine", APIUnreachable, func(s healthy) { s.Endpoint.Reach = refused }},
+
+		{"a worker is off", HostDown, func(s healthy) { s.addWorker(kube.Node{}, Host{SSH: refused}) }},
+		{"k0s is stopped on a worker", K0sStopped, func(s healthy) { s.addWorker(kube.Node{}, Host{Service: "inactive"}) }},
+		{"a Node isn't ready", NodeNotReady, func(s healthy) { s.addWorker(kube.Node{Problem: "PLEG is not healthy"}, Host{Service: "active"}) }},
+		{"no network plugin", NoNetworkPlugin, func(s healthy) { s.addWorker(kube.Node{NoNetwork: true}, Host{Service: "active"}) }},
+		{"the syncer runs", "", func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Second) }},
+		{"the syncer has stopped", SyncerDown, func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Hour) }},
+		{"the syncer fails", SyncerFailing, func(s healthy) { s.addSyncer("error", 0) }},
+		{"a backup is late", "", func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-day)} }},
+		{"backups are missing", BackupMissing, func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-2 * day)} }},
+		{"the user may not list objects", NotChecked, func(s healthy) { s.Objects = &Objects{Unknown: &Cause{Failed, "forbidden"}} }},
+	}
+}
+
+func (s healthy) object(name string) *kube.EtcdMember {
+	return &s.Objects.EtcdMembers[slices.IndexFunc(s.Objects.EtcdMembers, func(o kube.EtcdMember) bool { return o.Name == name })]
+}
+
+func (c situation) snapshot(t *testing.T) *Snapshot {
+	t.Helper()
+	s := load(t, "testdata/healthy.json")
+	c.change(healthy{s})
+	return s
+}
+
+func expectOnly(t *testing.T, name string, findings Findings, want ID) {
+	t.Helper()
+	if want == "" && len(findings) > 0 || want != "" && (len(findings) != 1 || findings[0].ID != want) {
+		t.Errorf("%s: want only %q, got %d findings:\n%v", name, want, len(findings), findings)
+	}
+}
+
+// TestDiagnose checks that each cause is reported once, and shows what users read.
+func TestDiagnose(t *testing.T) {
+	var text strings.Builder
+	for _, c := range situations() {
+		d := Diagnose(c.snapshot(t))
+		expectOnly(t, c.name, d.Findings, c.want)
+		fmt.Fprintf(&text, "--- %s\n", c.name)
+		for _, f := range d.Findings {
+			fmt.Fprintf(&text, "%s: %v\n", f.Severity, f)
+			if len(f.Fix) == 0 && f.ID != NotChecked {
+				t.Errorf("%s: there's no fix", c.name)
+			}
+		}
+		for _, row := range d.Rows {
+			if row.Degraded || c.name == "healthy" {
+				fmt.Fprintf(&text, "[%s: %s]\n", row.Title, row.Summary)
+			}
+		}
+	}
+	golden.Compare(t, "findings", text.String())
+}
+
+// TestSavedSnapshots diagnoses real incidents. The name of each file begins with the ID of its finding and a dot.
+func TestSavedSnapshots(t *testing.T) {
+	paths, err := filepath.Glob("testdata/snapshots/*.json")
+	if err != nil || len(paths) == 0 {
+		t.Fatalf("there are no snapshots: %v", err)
+	}
+	for _, path := range paths {
+		want, _, _ := strings.Cut(filepath.Base(path), ".")
+		expectOnly(t, path, Diagnose(load(t, path)).Findings.Without(EtcdSlow), ID(want))
+	}
+}
+
+func TestEveryFindingIsTestedAndDocumented(t *testing.T) {
+	source, err := os.ReadFile("finding.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, err := os.ReadFile("../../docs/troubleshooting.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, match := range regexp.MustCompile(`ID = "(.*)"`).FindAllStringSubmatch(string(source), -1) {
+		id := match[1]
+		if !slices.ContainsFunc(situations(), func(c situation) bool { return c.want == ID(id) }) {
+			t.Errorf("no situation has the finding %s", id)
+		}
+		if !strings.Contains(string(page), "`"+id+"`") {
+			t.Errorf("docs/troubleshooting.md doesn't list the finding %s", id)
+		}
+	}
+}
+
+// FuzzDiagnose checks that no snapshot makes the diagnosis panic. Hosts decide most of what's in it.
+func FuzzDiagnose(f *testing.F) {
+	text, err := json.Marshal(load(f, "testdata/healthy.json"))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(text)
+	f.Add([]byte("{}"))
+	f.Fuzz(func(_ *testing.T, text []byte) {
+		if s := (&Snapshot{}); json.Unmarshal(text, s) == nil {
+			Diagnose(s)
+		}
+	})
+}

@@ -28,8 +28,8 @@ const ControlPlaneRole = "control-plane"
 // kubelet can set both of those.
 const SyncerNodeLabel = "node-restriction.kubernetes.io/ha-syncer"
 
-// Node contains the fields that we need from a Node. Don't use it to decide which hosts are controllers: its kubelet writes all
-// of it, even on a worker.
+// Node contains the fields that we need from a Node. Don't use it to decide which hosts are controllers: its kubelet
+// writes all of it, even on a worker.
 type Node struct {
 	Name         string
 	Addresses    []netip.Addr // InternalIP
@@ -57,7 +57,8 @@ func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	return nodes, nil
 }
 
-// Heartbeat returns when a Node's kubelet has last reported, on the host's clock. A Node stays ready for almost a minute without that.
+// Heartbeat returns when a Node's kubelet has last reported, on the host's clock. A Node stays ready for almost a
+// minute without that.
 func (c *Cluster) Heartbeat(ctx context.Context, name string) (time.Time, error) {
 	lease, err := c.Client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
@@ -116,14 +117,15 @@ func NodeOf(n *corev1.Node) Node {
 	return node
 }
 
-// NoNetwork reports whether a cluster with these Nodes has no network plugin. If any Node is ready, there is one, and the others get it soon.
+// NoNetwork reports whether a cluster with these Nodes has no network plugin. If any Node is ready, there is one, and
+// the others get it soon.
 func NoNetwork(nodes []Node) bool {
 	return slices.ContainsFunc(nodes, func(n Node) bool { return n.NoNetwork }) &&
 		!slices.ContainsFunc(nodes, func(n Node) bool { return n.Ready })
 }
 
-// onlyLacksNetwork reports whether a kubelet gives a missing network plugin as the only reason why its Node isn't ready. It writes several
-// reasons in brackets (kubelet, pkg/kubelet/nodestatus).
+// onlyLacksNetwork reports whether a kubelet gives a missing network plugin as the only reason why its Node isn't
+// ready. It writes several reasons in brackets (kubelet, pkg/kubelet/nodestatus).
 func onlyLacksNetwork(message string) bool {
 	return strings.HasPrefix(message, "container runtime network not ready") &&
 		strings.Contains(message, "NetworkPluginNotReady")

@@ -13,8 +13,9 @@ import (
 // LeasePrefix is where the API server stores Leases in etcd.
 const LeasePrefix = "/registry/leases/"
 
-// LastRenewal returns when the last one of these Leases was renewed. Each one is a value from etcd. As Kubernetes renews a Lease every two
-// seconds, that's about the time of etcd's last write. If there's no Lease, the result is zero.
+// LastRenewal returns when the last one of these Leases was renewed. Each one is a value from etcd. As Kubernetes
+// renews a Lease every two seconds, that's about the time of etcd's last write. If there's no Lease, the result is
+// zero.
 func LastRenewal(leases [][]byte) time.Time {
 	var last time.Time
 	for _, value := range leases {

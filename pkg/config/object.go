@@ -323,3 +323,26 @@ func asFloat(v any) (float64, bool) {
 	}
 	return 0, false
 }
+
+// EtcdQuotaField is the size in bytes at which etcd no longer accepts writes.
+const EtcdQuotaField = "spec.storage.etcd.extraArgs.quota-backend-bytes"
+
+// CertificateLifetimes returns the fields that say how long k0s's certificates are valid.
+func CertificateLifetimes() []string {
+	return []string{"spec.api.ca.certificatesExpireAfter", "spec.storage.etcd.ca.certificatesExpireAfter"}
+}
+
+// WithFieldsOf returns a copy in which some fields are the same as in another configuration.
+func (o Object) WithFieldsOf(other Object, paths ...string) Object {
+	c := o.Clone()
+	for _, path := range paths {
+		names := strings.Split(path, ".")
+		field := names[len(names)-1]
+		if value := other.get(names...); value != nil {
+			c.parent(names...)[field] = value
+		} else if c.get(names...) != nil {
+			delete(c.parent(names...), field)
+		}
+	}
+	return c
+}

@@ -7,7 +7,12 @@ import (
 
 // CanGrow returns an error if it isn't safe to add members. All members must be healthy, except the exempt ones: those that the
 // caller is adding, and those that it can't reach by design.
-func CanGrow(s State, exempt func(Member) bool) error {
+func CanGrow(s State, exempt func(Member) bool) error { return allHealthy(s, exempt) }
+
+// CanRestart is like CanGrow, for the restart of an exempt member. That's also safe if etcd is full.
+func CanRestart(s State, exempt func(Member) bool) error { return allHealthy(s, exempt, NoSpace) }
+
+func allHealthy(s State, exempt func(Member) bool, harmlessAlarms ...string) error {
 	var reasons []error
 	for _, m := range s.Members {
 		if exempt(m) {
@@ -21,7 +26,7 @@ func CanGrow(s State, exempt func(Member) bool) error {
 				"run `kubectl etcd-members remove %x`", m, m.PeerHost(), m.ID))
 		}
 	}
-	reasons = append(reasons, s.alarmErrors()...)
+	reasons = append(reasons, s.alarmErrors(harmlessAlarms...)...)
 	for _, d := range s.Disagreements() {
 		reasons = append(reasons, errors.New(d))
 	}

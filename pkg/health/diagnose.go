@@ -19,7 +19,7 @@ func Diagnose(s *Snapshot) Diagnosis {
 	d := &diagnosis{Snapshot: s, explained: map[string]bool{}}
 	for _, rule := range []func(){
 		d.checkCommands, d.checkHosts, d.checkControllers, d.checkMembers, d.checkDatabase, d.checkComponents,
-		d.checkVersions, d.checkRisks, d.checkLease,
+		d.checkVersions, d.checkRisks, d.checkLease, d.checkKubeconfigs,
 	} {
 		rule()
 	}

@@ -37,6 +37,8 @@ const (
 	CertificateExpiring ID = "certificate-expiring"
 	CAExpired           ID = "ca-expired"
 	CAExpiring          ID = "ca-expiring"
+	KubeconfigExpired   ID = "kubeconfig-expired"
+	KubeconfigExpiring  ID = "kubeconfig-expiring"
 )
 
 // Findings about etcd and its members.
@@ -277,6 +279,11 @@ func (s Selection) Command(name string, args ...string) []string {
 	}
 	if !needsFile {
 		command = append(command, s.Flags...)
+	}
+	for flag := range slices.Chunk(s.Flags, 2) {
+		if name == "ha-update" && flag[0] == "--kubeconfig" { // it renews the certificate in that file
+			command = append(command, flag...)
+		}
 	}
 	for _, lb := range s.Balancers {
 		if name != "etcd-members" && name != "ha-backup" {

@@ -20,9 +20,10 @@ type Snapshot struct {
 	Controllers []Controller
 	Workers     []Host `json:",omitempty"`
 	Etcd        etcd.State
-	Endpoint    *Endpoint `json:",omitempty"`
-	Objects     *Objects  `json:",omitempty"`
-	Settings    *Settings `json:",omitempty"`
+	Endpoint    *Endpoint    `json:",omitempty"`
+	Objects     *Objects     `json:",omitempty"`
+	Settings    *Settings    `json:",omitempty"`
+	Admins      []kube.Admin `json:",omitempty"` // in the user's kubeconfigs
 }
 
 // Cause says why a part doesn't work, or why its state is unknown. A nil *Cause means that the part works.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"net/http"
@@ -58,7 +57,8 @@ func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 // CertifiedNode returns the name of the Node that a kubelet's certificate and key are for. If the key doesn't match, or
 // if the CA hasn't signed the certificate, it returns "". An expired certificate still shows the name.
 func CertifiedNode(credentials, ca []byte) string {
-	if name, found := strings.CutPrefix(certified(credentials, credentials, ca).CommonName, "system:node:"); found {
+	subject := certified(credentials, credentials, ca).Subject
+	if name, found := strings.CutPrefix(subject.CommonName, "system:node:"); found {
 		return name
 	}
 	return ""
@@ -72,20 +72,20 @@ func CertifiesAdmin(kubeconfig []byte, ca string) bool {
 		return false
 	}
 	found, err := Fingerprint(a.ca)
-	groups := certified(a.certificate, a.key, a.ca).Organization
+	groups := certified(a.certificate, a.key, a.ca).Subject.Organization
 	return err == nil && found == ca && slices.Contains(groups, "system:masters")
 }
 
-// certified returns the subject of a certificate. It's empty unless the key matches, and the CA has signed it.
-func certified(certificate, key, ca []byte) pkix.Name {
+// certified parses a certificate. It's empty unless the key matches, and the CA has signed it.
+func certified(certificate, key, ca []byte) *x509.Certificate {
 	pair, err := tls.X509KeyPair(certificate, key)
 	block, _ := pem.Decode(ca)
 	if err != nil || block == nil {
-		return pkix.Name{}
+		return &x509.Certificate{}
 	}
 	issuer, err := x509.ParseCertificate(block.Bytes)
 	if err != nil || pair.Leaf.CheckSignatureFrom(issuer) != nil {
-		return pkix.Name{}
+		return &x509.Certificate{}
 	}
-	return pair.Leaf.Subject
+	return pair.Leaf
 }

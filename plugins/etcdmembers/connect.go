@@ -1,6 +1,7 @@
 package etcdmembers
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,7 +52,7 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			var err error
 			conn.chosen = true
 			conn.api, err = o.Discovery.API()
-			return conn, err
+			return conn, cmp.Or(err, o.Discovery.CheckExpiry())
 		}
 		if err := o.findControllers(ctx); err != nil {
 			return nil, err

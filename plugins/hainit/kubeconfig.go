@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/secretfile"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -156,23 +154,5 @@ func (k kubeconfig) add(cluster *clientcmdapi.Config) error {
 	if content.CurrentContext == "" {
 		content.CurrentContext = k.context
 	}
-	return writePrivate(k.path, content)
-}
-
-// writePrivate replaces the file. If path is a symbolic link, it replaces the link's target.
-func writePrivate(path string, content *clientcmdapi.Config) error {
-	text, err := clientcmd.Write(*content)
-	if err != nil {
-		return err
-	}
-	if target, err := filepath.EvalSymlinks(path); err == nil {
-		path = target
-	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil { // ~/.kube may not exist yet
-		return err
-	}
-	return secretfile.Write(path, func(out io.Writer) error {
-		_, err := out.Write(text)
-		return err
-	})
+	return kube.WriteKubeconfig(k.path, content)
 }

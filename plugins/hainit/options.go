@@ -28,7 +28,7 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams), WriteKubeconfig: "kubeconfig"}
+	return &Options{Options: operation.NewOptions(streams), WriteKubeconfig: operation.DefaultKubeconfig}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -69,6 +69,7 @@ func SetUp(ctx context.Context, op *operation.Operation) error {
 
 func (o *Options) setUp(ctx context.Context, op *operation.Operation) error {
 	k := o.kubeconfig()
+	o.Kubeconfigs = []string{k.path}
 	release, syncer, err := check(ctx, op, k)
 	if err != nil {
 		return err

@@ -36,6 +36,7 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
 		repointWorkers("Point workers at the load balancer", s, lb.Config, op.Workers),
 		writeKubeconfig("Write the kubeconfig", cp, k),
+		operation.RenewKubeconfigs("Renew your kubeconfig", cp, op.ExpiringAdmins()),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		syncerinstall.Install("Install the syncer", syncer),
 		op.AwaitWorkers("Wait for the workers"),

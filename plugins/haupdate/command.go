@@ -20,7 +20,10 @@ controller after the other, while clients use the others. The workers follow in 
 the command drains their Nodes. It continues without workers that are down or can't be drained.
 
 If k0s doesn't work with the new settings, the host gets its former settings back, and the command stops. If you
-interrupt the command, run it again.`
+interrupt the command, run it again.
+
+The command also works if etcd is full, once you've raised quota-backend-bytes. With --restart, it also works if the
+certificates have expired.`
 
 const example = `  # Apply the settings in cluster.yaml
   kubectl ha-update -f cluster.yaml
@@ -28,7 +31,7 @@ const example = `  # Apply the settings in cluster.yaml
   # Show the changes without making them
   kubectl ha-update -f cluster.yaml --dry-run
 
-  # Restart k0s on every controller, which renews its certificates
+  # Restart k0s on every controller, which renews its certificates and your kubeconfig
   kubectl ha-update -f cluster.yaml --restart`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.

@@ -8,8 +8,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // updateClusterConfig changes k0s's dynamic configuration. k0s applies it without a restart.
@@ -36,7 +36,9 @@ func updateClusterConfig(title string, cp *controlplane.ControlPlane, d drift.Dy
 }
 
 // updateControllers updates one controller after the other. It stops at the first one that doesn't work with its new settings.
-func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, updates []*drift.Update) step.Step {
+// With renew, their certificates from a custom etcd CA are renewed, too.
+func updateControllers(title string, op *operation.Operation, updates []*drift.Update, renew bool) step.Step {
+	cp, lb := op.ControlPlane, op.LoadBalancer
 	return step.Step{
 		ID:     "update-controllers",
 		Title:  title,
@@ -54,7 +56,13 @@ func updateControllers(title string, cp *controlplane.ControlPlane, lb *loadbala
 			ordered := inOrder(updates, leader)
 			for i, u := range ordered {
 				restart := cp.Restart(u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
-				if err := newAttempt(cp, u, nodes).run(ctx, restart); err != nil {
+				if renew {
+					err = renewCustom(ctx, u.Controller, restart)
+				}
+				if err == nil {
+					err = newAttempt(cp, u, nodes).run(ctx, restart)
+				}
+				if err != nil {
 					return withRest(err, ordered[i+1:])
 				}
 				u.Controller.Config = u.Config

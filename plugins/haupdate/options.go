@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -33,18 +35,59 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDrainFlags(flags)
 	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, which renews their certificates")
+	flags.StringArrayVar(&o.Kubeconfigs, "kubeconfig", nil,
+		"also renew the cluster's admin certificate in this file, besides ./kubeconfig and your default kubeconfig")
 }
 
 // Validate checks the flags.
 func (o *Options) Validate() error { return errors.Join(o.Options.Validate(), o.DrainFlags.Validate()) }
 
-// Run runs the command.
+// Run runs the command. After a repair, it starts again with the new state of the hosts.
 func (o *Options) Run(ctx context.Context) error {
+	var done []*repair
+	for {
+		r, err := o.runOnce(ctx, done)
+		if r == nil || err != nil || o.DryRun != "none" {
+			return err
+		}
+		done = append(done, r)
+	}
+}
+
+// runOnce runs the next repair and returns it, or else runs the update.
+func (o *Options) runOnce(ctx context.Context, done []*repair) (*repair, error) {
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer op.Close()
+	r, err := planRepair(ctx, op, op.Observe(ctx), o.Restart)
+	switch {
+	case err != nil:
+		return nil, err
+	case r == nil:
+		return nil, o.update(ctx, op, done)
+	case slices.ContainsFunc(done, r.repeats):
+		return nil, fmt.Errorf("the repair hasn't helped: to see why, run `%s`", o.WithClusterFlags("kubectl ha-status"))
+	}
+	return r, op.Repair(ctx, r.steps, ask(op, r.plan))
+}
+
+// ask returns a function that shows a plan, and asks for confirmation. Without a plan, it's nil.
+func ask(op *operation.Operation, plan string) func(context.Context, *cli.Confirmer) error {
+	if plan == "" {
+		return nil
+	}
+	return func(ctx context.Context, confirmer *cli.Confirmer) error {
+		return op.Settings.Report.Prompt(func() error {
+			fmt.Fprint(confirmer.Out, plan)
+			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
+		})
+	}
+}
+
+// update applies the cluster file to a control plane that needs no repair.
+func (o *Options) update(ctx context.Context, op *operation.Operation, repairs []*repair) error {
 	if o.DryRun == "none" {
 		if err := reviveAPI(ctx, op.ControlPlane); err != nil {
 			return err
@@ -54,12 +97,12 @@ func (o *Options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, u := range d.Controllers {
-		if o.Restart && len(u.Changes) == 0 {
-			u.Changes = []drift.Change{{Where: "k0s", Text: "restart"}}
-		}
+	admins := op.ExpiringAdmins()
+	if o.Restart {
+		addRestarts(d, repairs)
+		admins = op.Admins()
 	}
-	if d.String() == "" {
+	if d.String() == "" && len(admins) == 0 && len(repairs) == 0 {
 		fmt.Fprintf(o.Out, "Nothing to change on %s.\n", cli.Count(len(d.Hosts()), "host"))
 		op.ReleaseLeftoverLease(ctx)
 		return nil
@@ -68,18 +111,36 @@ func (o *Options) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
-		return op.Settings.Report.Prompt(func() error {
-			fmt.Fprintf(confirmer.Out, "%s\n%s", d, consequences(d, op.LoadBalancer, o.DrainFlags))
-			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
-		})
-	}
-	return op.Run(ctx, steps(op, d, release, o.DrainFlags), confirm, func(out io.Writer, result step.Result) {
+	confirm := ask(op, describe(d, admins)+consequences(d, op.LoadBalancer, o.DrainFlags))
+	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
+		result.Changed += len(repairs)
 		fmt.Fprintf(out, "%s.\n", result)
 		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool { return u.Entry.RunsKubelet() }) {
 			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s --restart\n", o.WithClusterFlags(commandName))
 		}
 	})
+}
+
+// addRestarts makes the controllers restart whose settings stay the same, unless a repair has just done that.
+func addRestarts(d *drift.Drift, repairs []*repair) {
+	for _, u := range d.Controllers {
+		renews := func(r *repair) bool { return slices.Contains(r.renews, u.Name()) }
+		if len(u.Changes) == 0 && !slices.ContainsFunc(repairs, renews) {
+			u.Changes = []drift.Change{{Where: "k0s", Text: "restart"}}
+		}
+	}
+}
+
+// describe lists the changes on the hosts and on this machine.
+func describe(d *drift.Drift, admins []kube.Admin) string {
+	text := d.String()
+	if text != "" {
+		text += "\n"
+	}
+	if len(admins) > 0 {
+		text += "Changes on this machine:\n  " + strings.Join(operation.DescribeRenewals(admins), "\n  ") + "\n"
+	}
+	return text
 }
 
 // consequences describes what restarts, and what clients notice.

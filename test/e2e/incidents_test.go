@@ -43,6 +43,7 @@ func incidents() []incident {
 		componentIncidents(),
 		etcdIncidents(),
 		balancerIncidents(),
+		restartIncidents(),
 	)
 }
 

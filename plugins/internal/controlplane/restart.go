@@ -26,7 +26,11 @@ func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine
 // RestartBroken returns the restart of a controller that serves no clients. It doesn't need the others, etcd or the
 // API beforehand. So the caller has to know that it can't make things worse.
 func (cp *ControlPlane) RestartBroken(m *Controller, change step.Step) *machine.Restart {
-	return &machine.Restart{Host: m.Machine, Change: change, Start: m.restart, Await: []step.Step{cp.AwaitRestart(m)}}
+	checkKeys := func(ctx context.Context) error { return m.At(m.K0s.CheckAuthorities(ctx)) }
+	return &machine.Restart{
+		Host: m.Machine, Prepare: []step.Step{{Run: checkKeys}}, Change: change, Start: m.restart,
+		Await: []step.Step{cp.AwaitRestart(m)},
+	}
 }
 
 // ChangeConfig returns the change of a restart that only replaces k0s.yaml.
@@ -57,7 +61,7 @@ func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller) error {
 	err := cp.awaitWithin(ctx, readyTimeout, "the other controllers are healthy", func(ctx context.Context) error {
 		s, _, err := cp.Ask(ctx, others)
 		if err == nil {
-			err = etcd.CanGrow(s, exempt)
+			err = etcd.CanRestart(s, exempt)
 		}
 		if err != nil {
 			return err

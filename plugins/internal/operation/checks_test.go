@@ -254,7 +254,7 @@ func TestFailedLoadBalancerStaysTolerated(t *testing.T) {
 		t.Fatal(err)
 	}
 	machinetest.ExpectProblems(t, op.CheckRoutes(t.Context()))
-	if _, _, err := op.lock(t.Context()); err != nil {
+	if _, _, err := op.lock(t.Context(), op.lockLease); err != nil {
 		t.Error(err)
 	}
 }

@@ -27,6 +27,9 @@ func (o *Options) Discover(ctx context.Context) error {
 	if o.userAPI, err = o.Discovery.API(); err != nil || o.File != "" {
 		return err
 	}
+	if err := o.Discovery.CheckExpiry(); err != nil {
+		return err
+	}
 	o.found, err = o.Discovery.Text(ctx, o.userAPI, o.userAPI.Server(), len(o.LoadBalancers) > 0 || o.ControllersOnly)
 	if err == nil {
 		o.discovery.CA, err = o.userAPI.CA(ctx)

@@ -51,7 +51,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 		asking.Wait()
 	}
 
-	s.Selection, s.Objects = op.Options.Selection(), objects
+	s.Selection, s.Objects, s.Admins = op.Options.Selection(), objects, op.admins(s.CA())
 	s.Endpoint.Balancers, s.Endpoint.Reach = balancers, machine.CauseOf(reach)
 	for i, b := range balancers {
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {

@@ -228,7 +228,7 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 			return err
 		}
 	}
-	locked, release, err := op.lock(ctx)
+	locked, release, err := op.lock(ctx, op.lockLease)
 	if err != nil {
 		return err
 	}
@@ -254,6 +254,27 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 		printRemaining(o.Out, op.remaining)
 	})
 	return errors.Join(err, op.failures())
+}
+
+// Repair is like Run, for steps that make the API accept changes again. It can't take the Lease, but the locks on the
+// hosts keep other commands and the syncer away.
+func (op *Operation) Repair(ctx context.Context, steps []step.Step,
+	confirm func(context.Context, *cli.Confirmer) error) error {
+	if op.Options.DryRun == "client" {
+		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
+	}
+	if err := confirm(ctx, op.Options.Confirmer()); err != nil {
+		return err
+	}
+	_, unlock, err := op.lock(ctx, noLease)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if _, err = step.Run(ctx, steps, op.Settings.Report); err == nil {
+		op.record(ctx)
+	}
+	return err
 }
 
 // record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors don't matter.
@@ -303,7 +324,7 @@ func (op *Operation) Close() {
 // controllers, which also works without a running control plane, and a Lease in a running cluster. The syncer respects the Lease,
 // too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The returned context ends
 // if the Lease is lost.
-func (op *Operation) lock(ctx context.Context) (locked context.Context, unlock func(), err error) {
+func (op *Operation) lock(ctx context.Context, lockLease locker) (locked context.Context, unlock func(), err error) {
 	var balancers []machine.Conn
 	for _, h := range op.LoadBalancer.Working() {
 		balancers = append(balancers, h.Conn)
@@ -312,7 +333,7 @@ func (op *Operation) lock(ctx context.Context) (locked context.Context, unlock f
 	if err != nil {
 		return nil, nil, err
 	}
-	locked, release, err := op.lockLease(ctx)
+	locked, release, err := lockLease(ctx)
 	if err != nil {
 		unlockControllers()
 		return nil, nil, err
@@ -330,11 +351,16 @@ func (op *Operation) lock(ctx context.Context) (locked context.Context, unlock f
 	}, nil
 }
 
+// locker takes a lock. The returned context ends if the lock is lost.
+type locker func(context.Context) (locked context.Context, release func(), err error)
+
+func noLease(ctx context.Context) (context.Context, func(), error) { return ctx, func() {}, nil }
+
 // lockLease locks the Lease of a running cluster.
 func (op *Operation) lockLease(ctx context.Context) (locked context.Context, release func(), err error) {
 	k, err := op.ControlPlane.API(ctx)
 	if errors.Is(err, controlplane.ErrNotRunning) {
-		return ctx, func() {}, nil
+		return noLease(ctx)
 	}
 	if err == nil {
 		err = op.ControlPlane.AwaitStart(ctx, "the API server is ready", k.Ready)

@@ -41,6 +41,9 @@ type Options struct {
 	// K0sBinary is a local k0s executable for new hosts. It's only for commands without a cluster file.
 	K0sBinary string
 
+	// Kubeconfigs are files that may have the cluster's admin certificate, in addition to the default ones.
+	Kubeconfigs []string
+
 	// Discovery finds the control plane if there's no cluster file. It's nil if the command requires one.
 	Discovery *DiscoveryFlags
 

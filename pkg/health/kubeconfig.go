@@ -1,0 +1,26 @@
+package health
+
+// checkKubeconfigs reports the copies of k0s's admin certificate on this machine that expire. If the controllers' own
+// certificates do, too, renewing those is the fix for both.
+func (d *diagnosis) checkKubeconfigs() {
+	if len(d.findings.With(CertificateExpired, CAExpired)) > 0 {
+		return
+	}
+	needsRestart := len(d.findings.With(CertificateExpiring, CAExpiring)) > 0
+	renew := d.command("To renew it", "ha-update")
+	if needsRestart {
+		renew = d.command("To renew it", "ha-update", "--restart")
+	}
+	for _, a := range d.Admins {
+		var f Finding
+		switch left := a.Expires.Sub(d.Now()); {
+		case left < 0:
+			f = finding(KubeconfigExpired, Problem, "", "the client certificate in %s has expired", a.File)
+		case left < RenewBefore && !needsRestart:
+			f = finding(KubeconfigExpiring, Warning, "", "the client certificate in %s expires soon", a.File)
+		default:
+			continue
+		}
+		d.findings.add(f.detail("The certificate of " + a.User + " " + Expiry(a.Expires.Sub(d.Now())) + ".").fix(renew))
+	}
+}

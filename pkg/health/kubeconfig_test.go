@@ -1,0 +1,40 @@
+package health
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+func TestKubeconfigs(t *testing.T) {
+	const day, renew = 24 * time.Hour, " -f cluster.yaml --kubeconfig admin"
+	for name, c := range map[string]struct {
+		left        time.Duration
+		controllers ID // the finding about their own certificates
+		want        string
+	}{
+		"valid":                {31 * day, "", ""},
+		"expires soon":         {29 * day, "", "kubeconfig-expiring: kubectl ha-update" + renew},
+		"expired":              {-day, "", "kubeconfig-expired: kubectl ha-update" + renew},
+		"all expire soon":      {day, CertificateExpiring, ""},
+		"all have expired":     {-day, CertificateExpired, ""},
+		"the others will, too": {-day, CertificateExpiring, "kubeconfig-expired: kubectl ha-update --restart" + renew},
+	} {
+		now := time.Now()
+		d := &diagnosis{findings: Findings{{ID: c.controllers}}, Snapshot: &Snapshot{
+			Taken:     now,
+			Selection: Selection{File: "cluster.yaml", Flags: []string{"--kubeconfig", "admin", "--ssh-user", "ops"}},
+			Admins:    []kube.Admin{{File: "admin", User: "prod-admin", Expires: now.Add(c.left)}},
+		}}
+		d.checkKubeconfigs()
+		got := ""
+		for _, f := range d.findings[1:] {
+			got += string(f.ID) + ": " + strings.Join(f.Fix[0].Command, " ")
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

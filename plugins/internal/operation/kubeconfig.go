@@ -1,0 +1,97 @@
+package operation
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+)
+
+// DefaultKubeconfig is the file that ha-init writes.
+const DefaultKubeconfig = "kubeconfig"
+
+// Admins returns the copies of the cluster's admin certificate in the user's kubeconfigs.
+func (op *Operation) Admins() []kube.Admin { return op.admins(op.ControlPlane.CA()) }
+
+func (op *Operation) admins(ca string) []kube.Admin {
+	o := op.Options
+	files := slices.Concat(o.Kubeconfigs, []string{DefaultKubeconfig},
+		clientcmd.NewDefaultClientConfigLoadingRules().GetLoadingPrecedence())
+	if o.Discovery != nil {
+		files = append(files, *o.Discovery.Kube.KubeConfig)
+	}
+	return kube.FindAdmins(files, ca)
+}
+
+// ExpiringAdmins returns those of Admins that expire soon, or have expired.
+func (op *Operation) ExpiringAdmins() []kube.Admin {
+	return slices.DeleteFunc(op.Admins(), func(a kube.Admin) bool { return time.Until(a.Expires) >= health.RenewBefore })
+}
+
+// RenewKubeconfigs copies the seed's admin certificate into the user's kubeconfigs, if it's valid for longer.
+func RenewKubeconfigs(title string, cp *controlplane.ControlPlane, admins []kube.Admin) step.Step {
+	return step.Step{
+		ID:     "renew-kubeconfig",
+		Title:  title,
+		Skip:   step.SkipIfNone(func() []kube.Admin { return admins }, "none expires soon"),
+		Detail: func(context.Context) ([]string, error) { return DescribeRenewals(admins), nil },
+		Run: func(ctx context.Context) error {
+			kubeconfig, err := cp.Seed.K0s.AdminKubeconfig(ctx)
+			if err != nil {
+				return cp.Seed.At(err)
+			}
+			for _, a := range admins {
+				renewed, err := a.Renew(kubeconfig, cp.CA())
+				switch {
+				case err != nil:
+					return fmt.Errorf("%s: %w", a.File, err)
+				case renewed:
+					cp.Report.Host(a.File).Done("renewed the certificate of " + a.User)
+				default:
+					cp.Report.Host(a.File).Done("already has the latest certificate")
+				}
+			}
+			return nil
+		},
+	}
+}
+
+// DescribeRenewals returns a line for each certificate that RenewKubeconfigs replaces.
+func DescribeRenewals(admins []kube.Admin) []string {
+	lines := make([]string, len(admins))
+	for i, a := range admins {
+		lines[i] = fmt.Sprintf("%s: replace the client certificate of %s", a.File, a.User)
+	}
+	return lines
+}
+
+// CheckExpiry returns an error if the client certificate in the user's kubeconfig has expired. The API server would
+// only say "Unauthorized".
+func (f *DiscoveryFlags) CheckExpiry() error {
+	config, err := f.RESTConfig()
+	if err != nil || rest.LoadTLSFiles(config) != nil {
+		return err
+	}
+	left, invalid := kube.ValidFor(config.CertData, time.Now())
+	if invalid != nil || left >= 0 {
+		return nil //nolint:nilerr // the user may log in without a certificate
+	}
+	fix := "get a new one, or use -f FILE"
+	if _, isAdmin := kube.AdminExpiry(config.CertData, config.KeyData, config.CAData); isAdmin {
+		command := "kubectl ha-update -f FILE --restart"
+		if *f.Kube.KubeConfig != "" {
+			command += " --kubeconfig " + shell.Word(*f.Kube.KubeConfig)
+		}
+		fix = "to renew it, run `" + command + "`"
+	}
+	return fmt.Errorf("the client certificate in your kubeconfig %s: %s", health.Expiry(left), fix)
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -79,18 +78,13 @@ func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
 		}
 		return nil
 	}
-	await := func(ctx context.Context) error {
-		return host.Each(ctx, expired, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-			return cp.AwaitRestart(m).Run(ctx)
-		})
-	}
 	return &repair{
 		plan: "Certificates have expired. To renew them:\n  " + strings.Join(lines, "\n  ") +
 			"\nThis restarts k0s on one controller after the other. If the API still works, it can be interrupted.\n",
 		renews: names,
 		steps: []step.Step{
 			{ID: "renew-certificates", Title: "Renew the expired certificates", Detail: fixed(lines), Run: renew},
-			{ID: "await-api", Title: "Wait for the API servers", ReadOnly: true, Run: await},
+			controlplane.AwaitRepaired("Wait for the controllers", cp, expired),
 		},
 	}
 }

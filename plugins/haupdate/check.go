@@ -22,7 +22,8 @@ import (
 // check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes nothing.
 func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
-	if err := op.Preflight(ctx, checkControlPlane(ctx, op)); err != nil {
+	lb.TolerateFailed(ctx)
+	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
 	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(cp, op.Workers)...)
@@ -44,13 +45,6 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 		return nil, ctx.Err()
 	}
 	return d, op.Preflight(ctx, problems)
-}
-
-// checkControlPlane returns the reasons why the controllers can't restart one after the other.
-func checkControlPlane(ctx context.Context, op *operation.Operation) []error {
-	cp, lb := op.ControlPlane, op.LoadBalancer
-	lb.TolerateFailed(ctx)
-	return slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())
 }
 
 // checkChanges returns an error if a change isn't possible on a running host.

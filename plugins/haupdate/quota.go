@@ -19,9 +19,13 @@ import (
 // raiseQuota gives a full etcd the quota in the cluster file, and then disarms the alarm. Any member with the old quota
 // would raise it again.
 func raiseQuota(ctx context.Context, op *operation.Operation, s etcd.State) (*repair, error) {
-	cp, lb := op.ControlPlane, op.LoadBalancer
+	cp := op.ControlPlane
 	quota := quotaIn(cp.File.Cluster.K0s.Config)
-	problems := append(checkControlPlane(ctx, op), machine.Problems(checkQuota(s, quota))...)
+	problems := slices.Concat(cp.Problems(), cp.CompareMembers(ctx, s.Members), machine.Problems(checkQuota(s, quota)))
+	for _, unlisted := range cp.Unlisted {
+		problems = append(problems, fmt.Errorf("controller %s needs the new quota, too: add %s to the cluster file",
+			unlisted.Name, unlisted.Address))
+	}
 	if err := op.Preflight(ctx, problems); err != nil {
 		return nil, err
 	}
@@ -31,20 +35,15 @@ func raiseQuota(ctx context.Context, op *operation.Operation, s etcd.State) (*re
 	for _, m := range cp.Controllers {
 		member, _ := etcd.ByAddress(s.Members, m.Address)
 		change, changed := withSettings(cp, m, config.EtcdQuotaField, "spec.storage.etcd.rawArgs")
-		if len(changed) > 0 || s.Views[member.ID].Status.DBQuota != quota {
+		if m.Voter && (len(changed) > 0 || s.Views[member.ID].Status.DBQuota != quota) {
 			changes[m], restarts = change, append(restarts, m)
 			lines = append(append(lines, changed...), m.Name()+": restart k0s")
 		}
 	}
 	slices.SortStableFunc(restarts, func(a, b *controlplane.Controller) int { return urgency(s, a) - urgency(s, b) })
 	raise := func(ctx context.Context) error {
-		for _, m := range cp.Controllers { // an interrupted run may have drained one that's done
-			if err := lb.Pause("", cp, m).Undo(ctx); err != nil {
-				return err
-			}
-		}
 		for _, m := range restarts {
-			if err := cp.Restart(m, lb.Pause("", cp, m), changes[m]).Run(ctx, cp.Report); err != nil {
+			if err := cp.RestartMember(m, changes[m]).Run(ctx, cp.Report); err != nil {
 				return err
 			}
 			cp.Report.Host(m.Name()).Done("has the new quota")
@@ -53,10 +52,12 @@ func raiseQuota(ctx context.Context, op *operation.Operation, s etcd.State) (*re
 	}
 	return &repair{
 		plan: "etcd is full. To make it accept writes again:\n  " +
-			strings.Join(append(slices.Clone(lines), "disarm the alarm"), "\n  ") + "\n",
+			strings.Join(append(slices.Clone(lines), "disarm the alarm"), "\n  ") +
+			"\nThis restarts k0s on one controller after the other. Some reads can fail.\n",
 		steps: []step.Step{
 			{ID: "raise-quota", Title: "Raise etcd's quota", Detail: fixed(lines), Run: raise},
 			disarm("Disarm the alarm", cp),
+			controlplane.AwaitRepaired("Wait for the controllers", cp, restarts),
 		},
 	}, nil
 }
@@ -69,7 +70,7 @@ func quotaIn(object config.Object) int64 {
 // urgency puts a controller first that doesn't work, and etcd's leader last.
 func urgency(s etcd.State, m *controlplane.Controller) int {
 	switch member, _ := etcd.ByAddress(s.Members, m.Address); {
-	case !m.Running() || !s.Healthy(member):
+	case !s.Healthy(member):
 		return 0
 	case member.ID != s.Leader():
 		return 1
@@ -94,8 +95,8 @@ func checkQuota(s etcd.State, quota int64) error {
 func disarm(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{ID: "disarm-alarm", Title: title, Run: func(ctx context.Context) error {
 		return cp.Await(ctx, "etcd has no alarm", func(ctx context.Context) error {
-			s, clients, err := cp.Ask(ctx, cp.Controllers)
-			if err = cmp.Or(err, etcd.CanDisarm(s)); err != nil || !s.Full() {
+			s, clients, _ := cp.Ask(ctx, cp.Controllers) // CanDisarm reports the members that it needs
+			if err := etcd.CanDisarm(s); err != nil || !s.Full() {
 				return err
 			}
 			leader := clients[s.Leader()]

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -16,10 +18,34 @@ import (
 // pause and change. Both can be empty.
 func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine.Restart {
 	r := cp.RestartBroken(m, change)
-	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m) }
+	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, readyTimeout, (*Controller).Ready) }
 	r.Pause = pause
-	r.HandOver = func(ctx context.Context) error { return cp.handOver(ctx, m) }
+	r.HandOver = func(ctx context.Context) error {
+		successor, err := cp.moveLeader(ctx, m)
+		if err != nil || successor == nil || cp.Seed != m {
+			return err
+		}
+		return cp.UseSeed(ctx, successor)
+	}
 	r.Await = append(r.Await, cp.awaitComponents(m))
+	return r
+}
+
+// RestartMember returns a restart that only protects etcd's quorum. It's for a full etcd, with which k0s starts its
+// member, but gives up after a minute and tries again (k0s v1.36.3, "failed to create EtcdMember object").
+func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.Restart {
+	r := cp.RestartBroken(m, change)
+	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, startTimeout, nil) }
+	r.HandOver = func(ctx context.Context) error {
+		_, err := cp.moveLeader(ctx, m)
+		return err
+	}
+	r.Await = []step.Step{{Title: "waiting for etcd", Run: func(ctx context.Context) error {
+		return cp.AwaitK0s(ctx, m.Machine, "etcd runs on "+m.Name(), func(ctx context.Context) error {
+			_, err := cp.ask(ctx, m)
+			return err
+		})
+	}}}
 	return r
 }
 
@@ -50,24 +76,27 @@ func (cp *ControlPlane) otherVoters(m *Controller) []*Controller {
 	return slices.DeleteFunc(slices.Clone(cp.Controllers), excluded)
 }
 
-// awaitOthers waits until all other controllers are healthy. If they aren't, the error is a cli.RefusedError. If etcd
-// doesn't run on the controller, a restart can't cost the quorum, so the others don't matter.
-func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller) error {
+// awaitOthers waits until the etcd members of all other controllers are healthy, and until ready succeeds for them, if
+// it's set. Otherwise, the error is a cli.RefusedError. If etcd doesn't run on the controller, a restart can't cost the
+// quorum, so the others don't matter.
+func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller, limit time.Duration,
+	ready func(*Controller, context.Context) error) error {
 	others := cp.otherVoters(m)
 	if len(others) == 0 || !m.Running() && !m.runsEtcd(ctx) {
 		return nil
 	}
 	exempt := func(member etcd.Member) bool { return m.Runs(member) || cp.isExempt(member) }
-	err := cp.awaitWithin(ctx, readyTimeout, "the other controllers are healthy", func(ctx context.Context) error {
+	err := cp.awaitWithin(ctx, limit, "the other controllers are healthy", func(ctx context.Context) error {
 		s, _, err := cp.Ask(ctx, others)
 		if err == nil {
 			err = etcd.CanRestart(s, exempt)
 		}
-		if err != nil {
+		if err != nil || ready == nil {
 			return err
 		}
-		ready := func(ctx context.Context, other *Controller) error { return other.Ready(ctx) }
-		return machine.Each(ctx, others, cp.Parallel, ready)
+		return machine.Each(ctx, others, cp.Parallel, func(ctx context.Context, other *Controller) error {
+			return ready(other, ctx)
+		})
 	})
 	if err != nil {
 		return cli.Refuse("refused to restart k0s on %s, because another controller is unhealthy: %w: "+
@@ -86,23 +115,18 @@ func (m *Controller) runsEtcd(ctx context.Context) bool {
 	return true
 }
 
-// handOver makes another member etcd's leader, and makes this run use another controller's API server.
-func (cp *ControlPlane) handOver(ctx context.Context, m *Controller) error {
+// moveLeader makes sure that the controller isn't etcd's leader. It returns another healthy controller, or nil.
+func (cp *ControlPlane) moveLeader(ctx context.Context, m *Controller) (successor *Controller, err error) {
 	s, clients, _ := cp.Ask(ctx, append(cp.otherVoters(m), m)) // a member that doesn't respond can't take over
 	own, _ := etcd.ByAddress(s.Members, m.Address)
 	to, found := etcd.Successor(s, own.ID)
 	if !found {
-		return nil
+		return nil, nil
 	}
 	if s.Leader() == own.ID && clients[own.ID] != nil {
-		if err := clients[own.ID].MoveLeader(ctx, to); err != nil {
-			return err
-		}
+		err = clients[own.ID].MoveLeader(ctx, to)
 	}
-	if seed := cp.controllerAt(to); cp.Seed == m && seed != nil {
-		return cp.UseSeed(ctx, seed)
-	}
-	return nil
+	return cp.controllerAt(to), err
 }
 
 func (m *Controller) restart(ctx context.Context) error {
@@ -118,6 +142,26 @@ func (m *Controller) restart(ctx context.Context) error {
 func (cp *ControlPlane) AwaitRestart(m *Controller) step.Step {
 	return step.Step{Title: "waiting for its API server", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "the API server on "+m.Name()+" is ready again", m.up)
+	}}
+}
+
+// AwaitRepaired waits until everything runs on controllers whose k0s couldn't finish starting. It may give up once more.
+func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) step.Step {
+	await := func(ctx context.Context, m *Controller) error {
+		err := cp.Await(ctx, "everything runs on "+m.Name(), func(ctx context.Context) error {
+			if err := m.up(ctx); err != nil {
+				return err
+			}
+			return m.checkComponents(ctx)
+		})
+		if err != nil {
+			return m.explain(ctx, err)
+		}
+		cp.Report.Host(m.Name()).Done("ready")
+		return nil
+	}
+	return step.Step{ID: "await-controllers", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
+		return host.Each(ctx, controllers, cp.Parallel, await)
 	}}
 }
 

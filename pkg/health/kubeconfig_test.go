@@ -8,8 +8,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
+func (s healthy) expireKubeconfig(left time.Duration) {
+	s.Admins = []kube.Admin{{File: "kubeconfig", User: "prod-admin", Expires: s.Now().Add(left)}}
+}
+
 func TestKubeconfigs(t *testing.T) {
-	const day, renew = 24 * time.Hour, " -f cluster.yaml --kubeconfig admin"
+	const renew = " -f cluster.yaml --kubeconfig admin"
 	for name, c := range map[string]struct {
 		left        time.Duration
 		controllers ID // the finding about their own certificates

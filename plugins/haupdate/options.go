@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -25,6 +26,8 @@ type Options struct {
 	operation.Options
 	operation.DrainFlags
 	Restart bool // also restart controllers whose settings haven't changed
+
+	began time.Time // before the first repair
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
@@ -44,6 +47,7 @@ func (o *Options) Validate() error { return errors.Join(o.Options.Validate(), o.
 
 // Run runs the command. After a repair, it starts again with the new state of the hosts.
 func (o *Options) Run(ctx context.Context) error {
+	o.began = time.Now()
 	var done []*repair
 	for {
 		r, err := o.runOnce(ctx, done)
@@ -113,7 +117,7 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	}
 	confirm := ask(op, describe(d, admins)+consequences(d, op.LoadBalancer, o.DrainFlags))
 	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
-		result.Changed += len(repairs)
+		result.Changed, result.Elapsed = result.Changed+len(repairs), time.Since(o.began)
 		fmt.Fprintf(out, "%s.\n", result)
 		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool { return u.Entry.RunsKubelet() }) {
 			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s --restart\n", o.WithClusterFlags(commandName))

@@ -6,7 +6,8 @@ func (d *diagnosis) checkKubeconfigs() {
 	if len(d.findings.With(CertificateExpired, CAExpired)) > 0 {
 		return
 	}
-	needsRestart := len(d.findings.With(CertificateExpiring, CAExpiring)) > 0
+	unseen := len(d.Controllers) == 0 // their certificates may be just as old
+	needsRestart := unseen || len(d.findings.With(CertificateExpiring, CAExpiring)) > 0
 	renew := d.command("To renew it", "ha-update")
 	if needsRestart {
 		renew = d.command("To renew it", "ha-update", "--restart")

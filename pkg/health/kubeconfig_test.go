@@ -28,9 +28,10 @@ func TestKubeconfigs(t *testing.T) {
 	} {
 		now := time.Now()
 		d := &diagnosis{findings: Findings{{ID: c.controllers}}, Snapshot: &Snapshot{
-			Taken:     now,
-			Selection: Selection{File: "cluster.yaml", Flags: []string{"--kubeconfig", "admin", "--ssh-user", "ops"}},
-			Admins:    []kube.Admin{{File: "admin", User: "prod-admin", Expires: now.Add(c.left)}},
+			Controllers: make([]Controller, 1),
+			Taken:       now,
+			Selection:   Selection{File: "cluster.yaml", Flags: []string{"--kubeconfig", "admin", "--ssh-user", "ops"}},
+			Admins:      []kube.Admin{{File: "admin", User: "prod-admin", Expires: now.Add(c.left)}},
 		}}
 		d.checkKubeconfigs()
 		got := ""

@@ -2,10 +2,12 @@ package hastatus
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -24,6 +26,11 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	err := o.Discover(finding)
 	if err != nil && (o.File != "" || o.UserAPI() == nil) {
 		return nil, err
+	}
+	if expired, found := errors.AsType[*operation.ExpiredAdminError](err); found {
+		objects := &health.Objects{Unknown: machine.CauseOf(err)}
+		admins := []kube.Admin{expired.Admin}
+		return &health.Snapshot{Taken: time.Now(), Selection: o.Selection(), Objects: objects, Admins: admins}, nil
 	}
 	if err != nil {
 		objects := operation.ObserveObjects(finding, o.UserAPI())

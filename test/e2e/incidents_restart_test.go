@@ -43,7 +43,7 @@ func restartIncidents() []incident {
 			name: "the kubeconfig has expired", finding: health.KubeconfigExpired,
 			cause: func(s *site) {
 				s.expireKubeconfigIn(-time.Second)
-				s.says(s.status(1, "--kubeconfig", "kubeconfig"), "your kubeconfig expired", "kubectl ha-update")
+				s.says(s.status(1, "--kubeconfig", "kubeconfig"), "in kubeconfig has expired", "--restart")
 			},
 		},
 		{

@@ -1,7 +1,9 @@
 package operation
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -85,13 +87,22 @@ func (f *DiscoveryFlags) CheckExpiry() error {
 	if invalid != nil || left >= 0 {
 		return nil //nolint:nilerr // the user may log in without a certificate
 	}
-	fix := "get a new one, or use -f FILE"
-	if _, isAdmin := kube.AdminExpiry(config.CertData, config.KeyData, config.CAData); isAdmin {
-		command := "kubectl ha-update -f FILE --restart"
-		if *f.Kube.KubeConfig != "" {
-			command += " --kubeconfig " + shell.Word(*f.Kube.KubeConfig)
-		}
-		fix = "to renew it, run `" + command + "`"
+	const problem = "the client certificate in your kubeconfig "
+	expires, isAdmin := kube.AdminExpiry(config.CertData, config.KeyData, config.CAData)
+	if !isAdmin {
+		return errors.New(problem + health.Expiry(left) + ": get a new one, or use -f FILE")
 	}
-	return fmt.Errorf("the client certificate in your kubeconfig %s: %s", health.Expiry(left), fix)
+	renew := health.Selection{Flags: f.changed()}.Command("ha-update", "--restart")
+	return &ExpiredAdminError{
+		Admin: kube.Admin{File: cmp.Or(*f.Kube.KubeConfig, "your kubeconfig"), User: "k0s's admin", Expires: expires},
+		text:  problem + health.Expiry(left) + ": to renew it, run `" + shell.Join(renew) + "`",
+	}
 }
+
+// ExpiredAdminError means that the user's kubeconfig has an expired copy of k0s's admin certificate.
+type ExpiredAdminError struct {
+	Admin kube.Admin
+	text  string
+}
+
+func (e *ExpiredAdminError) Error() string { return e.text }

@@ -98,7 +98,15 @@ func (d *diagnosis) replace(purpose string, c Controller) []Action {
 	if c.SSH == nil && d.Selection.File != "" {
 		args = append(args, "--edit-file=false") // its entry may have settings
 	}
-	return []Action{d.command(purpose, "ha-eject", args...), d.command("", "ha-join", c.Target)}
+	return []Action{d.command(purpose, "ha-eject", args...), d.join("", c)}
+}
+
+// join returns the action that adds a controller. With a cluster file, it's the same for all controllers.
+func (d *diagnosis) join(purpose string, c Controller) Action {
+	if d.Selection.File != "" && c.Listed {
+		return d.command(purpose, "ha-join")
+	}
+	return d.command(purpose, "ha-join", c.Target)
 }
 
 func (d *diagnosis) otherCluster(c Controller) *Finding {

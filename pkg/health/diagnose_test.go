@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -277,6 +278,14 @@ func situations() []situation {
 			c.Listed, c.Token, c.Crashing, c.LastError = false, true, true, "open /etc/k0s/audit.yaml: no such file"
 		}},
 		{"a controller was reinstalled", DataLost, func(s healthy) { s.wipe(2) }},
+		{"two of five controllers were reinstalled", DataLost, func(s healthy) {
+			for _, name := range []string{"cp4", "cp5"} {
+				address := netip.AddrFrom4([4]byte{192, 0, 2, name[2] - '0'})
+				host := Host{Name: name, Addresses: []netip.Addr{address}}
+				s.Controllers = append(s.Controllers, Controller{Host: host, Address: address, Listed: true})
+				s.Etcd.Members = append(s.Etcd.Members, etcdtest.Member(uint64(name[2]), name, address.String()))
+			}
+		}},
 		{"a member was removed by hand", MemberRemoved, func(s healthy) { s.removeMember(2) }},
 		{"a controller isn't in the file", MemberUnlisted, func(s healthy) { s.Controllers[2].Listed = false }},
 		{"a member never started", MemberUnstarted, func(s healthy) {
@@ -396,6 +405,29 @@ func TestDiagnose(t *testing.T) {
 		}
 	}
 	golden.Compare(t, "findings", text.String())
+}
+
+// TestObstacles shows which commands each situation prevents. None may prevent its own fix.
+func TestObstacles(t *testing.T) {
+	var text strings.Builder
+	for _, c := range situations() {
+		s := c.snapshot(t)
+		var refused []string
+		for _, command := range []string{"ha-init", "ha-join", "ha-update", "ha-eject"} {
+			if len(Obstacles(s, command)) > 0 {
+				refused = append(refused, command)
+			}
+		}
+		for _, f := range Diagnose(s).Findings {
+			if slices.Contains(refused, firstCommand(f.Fix)) {
+				t.Errorf("%s: the fix is refused: %v", c.name, f)
+			}
+		}
+		if len(refused) > 0 {
+			fmt.Fprintf(&text, "%s: %s\n", c.name, strings.Join(refused, " "))
+		}
+	}
+	golden.Compare(t, "obstacles", text.String())
 }
 
 // TestSavedSnapshots diagnoses real incidents. The name of each file begins with the ID of its finding and a dot.

@@ -214,17 +214,18 @@ func (list *Findings) add(findings ...Finding) {
 	}
 }
 
+// mergeActions combines two fixes. An action that both have comes after everything that precedes it in either one.
 func mergeActions(actions, more []Action) []Action {
 	actions = slices.Clone(actions)
 	for _, a := range more {
 		i := slices.IndexFunc(actions, func(other Action) bool {
 			return other.Description == a.Description && slices.Equal(other.Command, a.Command)
 		})
-		if i < 0 {
-			actions = append(actions, a)
-		} else {
-			actions[i].Hosts = union(actions[i].Hosts, a.Hosts)
+		if i >= 0 {
+			a.Hosts = union(actions[i].Hosts, a.Hosts)
+			actions = slices.Delete(actions, i, i+1)
 		}
+		actions = append(actions, a)
 	}
 	return actions
 }

@@ -31,15 +31,11 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	case d.hasObject(c.Name) && !c.EtcdData:
 		return new(d.unfinishedRemoval(c.Name))
 	case c.EtcdData:
-		return new(finding(MemberRemoved, Problem, c.Name, "%s is no longer an etcd member, but still has its data", c.Name).
+		return new(finding(MemberRemoved, Problem, c.Name, "there's still data of a removed etcd member on "+theHosts).
 			fix(d.replace("To reset it and add it again", c)...))
 	}
-	join := d.command("To add what's missing", "ha-join")
-	if d.Selection.File == "" {
-		join = d.command("To add it", "ha-join", c.Target)
-	}
 	return new(finding(NotJoined, Problem, c.Name, "%s has an entry for "+theHosts+", but etcd doesn't", d.Selection.file()).
-		fix(join).
+		fix(d.join("To add what's missing", c)).
 		otherwise(byHand("If you've removed a controller, delete its entry.")))
 }
 

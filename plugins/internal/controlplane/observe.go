@@ -49,6 +49,7 @@ func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *h
 			if _, responds := s.Etcd.Views[m.member]; !responds {
 				c.MemberID = 0
 			}
+			c.EtcdData = c.EtcdData || c.MemberID != 0 // a join may have continued since the inspection
 			asking.Go(func() { cp.investigate(ctx, m, c, s.Etcd) })
 		}
 	}

@@ -176,7 +176,7 @@ func (c Controller) Starting() bool {
 func (d *diagnosis) notRunning(c Controller) *Finding {
 	switch {
 	case c.Service == "":
-		return new(finding(K0sStopped, Problem, c.Name, "k0s has data, but no service on "+theHosts).
+		return new(finding(ServiceMissing, Problem, c.Name, "k0s has data, but no service on "+theHosts).
 			fix(d.command("To install it again", "ha-update")))
 	case !c.starts():
 		return new(stopped(c.Host, k0s.ControllerService))

@@ -212,6 +212,7 @@ func situations() []situation {
 		{"k0s is stopped with OpenRC", K0sStopped, func(s healthy) { s.stop(1); s.Controllers[1].InitSystem = "openrc" }},
 		{"k0s starts", K0sStarting, func(s healthy) { s.failEtcd(1); s.Controllers[1].Uptime = time.Second }},
 		{"k0s starts, but waits for a quorum", HostDown, func(s healthy) { s.powerOff(0, 2); s.Controllers[1].Uptime = time.Second }},
+		{"k0s's service was deleted", ServiceMissing, func(s healthy) { s.stop(1); s.Controllers[1].Service = "" }},
 		{"k0s is disabled", K0sDisabled, func(s healthy) { s.Controllers[0].Disabled = true }},
 		{"k0s.yaml is invalid", ConfigInvalid, func(s healthy) { s.Controllers[0].Config = refused; s.differ(0) }},
 		{"a disk is full", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.Free = 0 }},

@@ -23,6 +23,7 @@ const (
 	AddressWrong   ID = "address-wrong"
 	AddressChanged ID = "address-changed"
 	ConfigInvalid  ID = "config-invalid"
+	ServiceMissing ID = "service-missing"
 	K0sStopped     ID = "k0s-stopped"
 	K0sStarting    ID = "k0s-starting"
 	K0sDisabled    ID = "k0s-disabled"

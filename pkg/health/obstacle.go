@@ -6,7 +6,7 @@ import "slices"
 // "ha-join". A finding never prevents the command that its fix begins with. Commands have more checks of their own.
 func Obstacles(s *Snapshot, command string) Findings {
 	// These keep any command from working on all controllers. ha-eject can still remove one of them.
-	ids := []ID{CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, DataLost}
+	ids := []ID{CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, ServiceMissing, DataLost}
 	switch command {
 	case "ha-eject":
 		ids = nil

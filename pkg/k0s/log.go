@@ -19,7 +19,7 @@ const currentLog = `journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl sho
 
 // onlyErrors keeps the lines that can say why a process has ended. k0s's log contains the output of its components, which can have thousands
 // of other lines.
-const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided' | tail -n 200`
+const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided|Failed to start: ' | tail -n 200`
 
 // LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
 func (n *Instance) LastError(ctx context.Context) string {
@@ -32,6 +32,12 @@ func (n *Instance) StartError(ctx context.Context, service string) string {
 		return text
 	}
 	return n.LastError(ctx)
+}
+
+// ComponentError is like LastError, for only one component, such as "kube-scheduler".
+func (n *Instance) ComponentError(ctx context.Context, component string) string {
+	field := "component=" + strings.TrimSuffix(component, "-server") // the log only says konnectivity
+	return n.lastErrorIn(ctx, shell.Format("{ %s; } | grep -aF %s", shell.Script(recentLog), field))
 }
 
 func (n *Instance) lastErrorIn(ctx context.Context, command shell.Command) string {
@@ -60,7 +66,9 @@ func lastError(log string) string {
 			other = text
 		}
 	}
-	for _, component := range []string{"etcd", "kube-apiserver", "", "containerd", "kubelet", "kube-controller-manager", "kube-scheduler"} {
+	for _, component := range []string{
+		"etcd", "kube-apiserver", "", "containerd", "kubelet", "kube-controller-manager", "kube-scheduler", "konnectivity",
+	} {
 		if text := last[component]; text != "" {
 			return shorten(withoutSecrets(text))
 		}
@@ -103,7 +111,7 @@ var failedCommand = regexp.MustCompile(`^[EF]\d{4} .*?\] (?:"command failed" err
 
 // cause returns the reason in a component's output why it ends, or "".
 func cause(output string) string {
-	for _, prefix := range []string{"Error: ", "panic: "} {
+	for _, prefix := range []string{"Error: ", "panic: ", "Failed to start: "} {
 		if text, found := strings.CutPrefix(output, prefix); found {
 			return text
 		}

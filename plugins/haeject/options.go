@@ -113,8 +113,8 @@ func (o *Options) Run(ctx context.Context) error {
 		}
 		return err
 	}
-	if err != nil {
-		return err
+	if err != nil { // a finding says better why etcd doesn't work
+		return cmp.Or(op.Admit(ctx, op.ControlPlane.Observe(ctx, nil)), err)
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return l.confirm(ctx, op.ControlPlane, confirmer)

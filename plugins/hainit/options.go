@@ -58,6 +58,9 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
+	if err := op.Admit(ctx, op.ControlPlane.Observe(ctx, nil)); err != nil {
+		return err
+	}
 	return o.setUp(ctx, op)
 }
 

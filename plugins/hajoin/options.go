@@ -77,5 +77,8 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
+	if err := op.Admit(ctx, op.ControlPlane.Observe(ctx, nil)); err != nil {
+		return err
+	}
 	return op.Grow(ctx, o.growth, o.entries)
 }

@@ -13,7 +13,6 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -120,7 +119,7 @@ func (o *Options) join(ctx context.Context, recovered *operation.Operation, join
 // explain prints why there's nothing to recover, and what to do instead.
 func (o *Options) explain(ctx context.Context, op *operation.Operation) {
 	fmt.Fprintln(o.Out, "etcd has its quorum, so there's nothing to recover. Nothing changed.")
-	s := op.ControlPlane.Observe(ctx, func(*kube.Cluster) {})
+	s := op.ControlPlane.Observe(ctx, nil)
 	s.Selection = o.Selection()
 	cli.PrintFindings(o.Out, health.Diagnose(s).Findings, report.NewPainter(o.Out))
 }

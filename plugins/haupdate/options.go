@@ -65,7 +65,11 @@ func (o *Options) runOnce(ctx context.Context, done []*repair) (*repair, error) 
 		return nil, err
 	}
 	defer op.Close()
-	r, err := planRepair(ctx, op, op.Observe(ctx), o.Restart)
+	s := op.Settle(ctx, op.Observe(ctx))
+	r, err := planRepair(ctx, op, s, o.Restart)
+	if r == nil && err == nil {
+		err = op.Admit(ctx, s)
+	}
 	switch {
 	case err != nil:
 		return nil, err

@@ -33,7 +33,7 @@ func planRepair(ctx context.Context, op *operation.Operation, s *health.Snapshot
 	if s.Etcd.Full() {
 		return raiseQuota(ctx, op, s.Etcd)
 	}
-	return nil, nil
+	return restartFailed(ctx, op, s, restart)
 }
 
 // withSettings returns the change of a restart that copies fields from the cluster file to k0s.yaml. If they're the

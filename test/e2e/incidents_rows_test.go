@@ -124,19 +124,19 @@ func componentIncidents() []incident {
 			cause: on("pkill -STOP -x kube-controller", guide...),
 		},
 		{
-			name: "an API server doesn't run", finding: health.APIServerDown,
-			cause: on("rm /var/lib/k0s/bin/kube-apiserver && pkill -KILL -x kube-apiserver", cp1),
+			name: "two API servers don't run", finding: health.APIServerDown,
+			cause: on("rm /var/lib/k0s/bin/kube-apiserver && pkill -KILL -x kube-apiserver", cp1, cp2),
 		},
 		{
-			name: "a wrong flag was added by hand", finding: health.APIServerDown,
-			cause: on(`sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {event-tttl: 2h}/' /etc/k0s/k0s.yaml && `+restart, cp2),
+			name: "a wrong flag was added everywhere", finding: health.APIServerDown,
+			cause: on(`sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {event-tttl: 2h}/' /etc/k0s/k0s.yaml && `+restart, guide...),
 		},
 		{
 			name: "k0s.yaml is invalid", finding: health.ConfigInvalid,
 			cause: on(`printf '\t{' >>/etc/k0s/k0s.yaml && `+restart, cp1),
 		},
 		{
-			name: "k0s's service was deleted", finding: health.K0sStopped,
+			name: "k0s's service was deleted", finding: health.ServiceMissing,
 			cause: on("systemctl disable --now k0scontroller && rm /etc/systemd/system/k0scontroller.service && "+
 				"systemctl daemon-reload", cp2),
 		},

@@ -34,9 +34,14 @@ func (cp *ControlPlane) AwaitStart(ctx context.Context, what string, condition f
 	return cp.awaitWithin(ctx, limit, what, condition)
 }
 
+// AwaitComponent waits for a condition as long as k0s needs to restart one of its components.
+func (cp *ControlPlane) AwaitComponent(ctx context.Context, what string, condition func(context.Context) error) error {
+	return cp.awaitWithin(ctx, readyTimeout, what, condition)
+}
+
 // AwaitReady waits until the API server on a running controller is ready. It may be restarting.
 func (cp *ControlPlane) AwaitReady(ctx context.Context, m *Controller) error {
-	return cp.awaitWithin(ctx, readyTimeout, "the API server on "+m.Name()+" is ready", m.Ready)
+	return cp.AwaitComponent(ctx, "the API server on "+m.Name()+" is ready", m.Ready)
 }
 
 // awaitUp waits until k0s has started on a controller and its API server is ready.

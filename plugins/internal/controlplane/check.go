@@ -64,7 +64,7 @@ func (cp *ControlPlane) Check(ctx context.Context) []error {
 	if err != nil {
 		return []error{cp.Seed.At(err)}
 	}
-	problems := append(cp.CompareMembers(ctx, members), cp.checkVoters(ctx, members)...)
+	problems := cp.CompareMembers(ctx, members)
 	problems = append(problems, cp.checkUnlisted(ctx)...)
 	complete := !slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return !m.Voter })
 	if complete || len(problems) > 0 {
@@ -101,13 +101,21 @@ func (cp *ControlPlane) awaitMembers(ctx context.Context) (members []etcd.Member
 	return members, nil
 }
 
+// MarkVoters sets Controller.Voter.
+func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
+	for _, m := range cp.Controllers {
+		member, found := etcd.ByAddress(members, m.Address)
+		m.Voter = found && !member.Idle()
+	}
+}
+
 // CompareMembers compares etcd's members with the controllers in the file. It sets Controller.Voter and cp.Unlisted, and returns an
 // error for each host that doesn't match its etcd member.
 func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Member) []error {
 	var problems []error
+	cp.MarkVoters(members)
 	for _, m := range cp.Controllers {
-		member, found := etcd.ByAddress(members, m.Address)
-		m.Voter = found && !member.Idle()
+		_, found := etcd.ByAddress(members, m.Address)
 		if m.Voter && m.Running() && m.CA == cp.Seed.CA {
 			m.ControllerVersion = m.Status().Version
 		}
@@ -152,25 +160,6 @@ func (cp *ControlPlane) ownMember(ctx context.Context, m *Controller, members []
 		return etcd.Member{}, false
 	}
 	return etcd.State{Members: members}.Member(view.Status.ID)
-}
-
-// checkVoters returns an error for each member whose host has lost its data. etcd still counts that member, but k0s would add a
-// new one.
-func (cp *ControlPlane) checkVoters(ctx context.Context, members []etcd.Member) []error {
-	return machine.Problems(machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		if !m.Voter || m.EtcdData {
-			return nil
-		}
-		// An interrupted join may have continued since the inspection.
-		data, err := m.K0s.HasEtcdData(ctx)
-		if err != nil || data {
-			return err
-		}
-		member, _ := etcd.ByAddress(members, m.Address)
-		return fmt.Errorf("etcd lists it as member %s, but its data isn't in %s: correct dataDir or, if the host was "+
-			"reinstalled, run `k0s etcd leave --peer-address %s` on %s", member, m.Entry.DataDirOrDefault(), m.Address,
-			cp.Seed.Conn.Name())
-	}))
 }
 
 // checkUnlisted returns an error for each unreachable controller that isn't in the file. These controllers keep receiving traffic and

@@ -42,7 +42,7 @@ type ControlPlane struct {
 	api           *api          // nil until the seed runs
 	known         bool          // the members of the control plane are known
 	hosts         []*Controller // all that this run has tried to connect to
-	unlistedHosts []*Controller // reachable hosts of unlisted members
+	unlistedHosts []*Controller // of unlisted members
 }
 
 // New returns the control plane of a cluster file. The state of its controllers isn't known yet.

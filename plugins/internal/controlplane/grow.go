@@ -126,7 +126,7 @@ func sameServerVersion(ctx context.Context, ours, theirs *kube.Cluster) error {
 // CheckGrowth returns the controllers that aren't members yet, and the reasons why they can't join, such as an unhealthy
 // member, a k0s upgrade or another running command. The members in leaving don't have to be healthy.
 func (cp *ControlPlane) CheckGrowth(ctx context.Context, members []etcd.Member, leaving ...etcd.Member) ([]*Controller, []error) {
-	problems := append(cp.CompareMembers(ctx, members), cp.checkVoters(ctx, members)...)
+	problems := cp.CompareMembers(ctx, members)
 	problems = append(problems, cp.checkUnlisted(ctx)...)
 	var joining []*Controller
 	for _, m := range cp.Controllers {

@@ -366,12 +366,6 @@ func TestCheck(t *testing.T) {
 		})
 	}
 
-	t.Run("host has lost its data", func(t *testing.T) {
-		w, _, e := joinWorld(t, etcdtest.Member(2, "cp2", "10.10.1.2"))
-		cluster := inspect(t, w, e, apiWith())
-		machinetest.ExpectProblems(t, cluster.Check(t.Context()),
-			"root@10.10.1.2:22: etcd lists it as member cp2 (2), but its data")
-	})
 	t.Run("host got its data after the survey", func(t *testing.T) {
 		w, _, e := joinWorld(t, etcdtest.Member(2, "cp2", "10.10.1.2"))
 		cluster := inspect(t, w, e, apiWith())

@@ -24,10 +24,15 @@ import (
 // Observe returns a snapshot of the controllers and etcd, including members that aren't in the file. It asks all hosts
 // at the same time, changes nothing on them, and never fails as a whole. Each answer may take cp.Patience.
 //
-// It calls use with the first API server that's ready, without waiting for the others.
+// It calls use with the first API server that's ready, without waiting for the others. That function can be nil.
 func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *health.Snapshot {
 	s := &health.Snapshot{Taken: time.Now()}
 	var first sync.Once
+	ifReady := func(k *kube.Cluster) {
+		if use != nil {
+			first.Do(func() { use(k) })
+		}
+	}
 	var asking sync.WaitGroup
 	observed := map[*Controller]*health.Controller{}
 	observeNew := func() {
@@ -35,12 +40,12 @@ func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *h
 			if observed[m] == nil && !m.leftOut {
 				c := &health.Controller{}
 				observed[m] = c
-				asking.Go(func() { *c = cp.observe(ctx, m, func(k *kube.Cluster) { first.Do(func() { use(k) }) }) })
+				asking.Go(func() { *c = cp.observe(ctx, m, ifReady) })
 			}
 		}
 	}
 	observeNew()
-	s.Etcd, _ = cp.Poll(ctx)
+	s.Etcd, _ = cp.Poll(ctx, cp.Inspected()...)
 	observeNew() // Poll has connected to the members that aren't in the file
 	asking.Wait()
 	for _, m := range cp.hosts {
@@ -138,7 +143,11 @@ func (cp *ControlPlane) investigate(ctx context.Context, m *Controller, c *healt
 			crashing, _ := m.K0s.Crashing(ctx, k0s.ControllerService) // without an answer, it may be starting
 			c.Crashing = len(crashing) > 0
 		})
-		c.LastError = m.K0s.StartError(ctx, k0s.ControllerService)
+		if c.API == nil && len(c.Missing) > 0 {
+			c.LastError = m.K0s.ComponentError(ctx, c.Missing[0])
+		} else {
+			c.LastError = m.K0s.StartError(ctx, k0s.ControllerService)
+		}
 		asking.Wait()
 	}
 }

@@ -21,9 +21,9 @@ func (cp *ControlPlane) Poll(ctx context.Context, others ...*Controller) (etcd.S
 	if unlisted := cp.connectUnlistedMembers(ctx, s, others); len(unlisted) > 0 {
 		s, clients, _ = cp.Ask(ctx, append(asked, unlisted...))
 	}
-	for _, m := range cp.Unreachable {
+	for _, m := range slices.Concat(cp.Unreachable, cp.unlistedHosts) {
 		for _, member := range s.Members {
-			if m.Runs(member) {
+			if !m.Inspected && m.Runs(member) {
 				s.Silent[member.ID] = m.Problem
 			}
 		}
@@ -102,16 +102,8 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		return nil
 	})
 	cp.hosts = append(cp.hosts, hosts...)
-	var reachable []*Controller
-	for _, m := range hosts {
-		if m.Inspected {
-			reachable = append(reachable, m)
-		} else {
-			cp.Unreachable = append(cp.Unreachable, m)
-		}
-	}
-	cp.unlistedHosts = append(cp.unlistedHosts, reachable...)
-	return reachable
+	cp.unlistedHosts = append(cp.unlistedHosts, hosts...)
+	return slices.DeleteFunc(hosts, func(m *Controller) bool { return !m.Inspected })
 }
 
 // ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.

@@ -49,6 +49,20 @@ func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.
 	return r
 }
 
+// RestartFailed returns a restart for a controller whose API server doesn't work. It protects etcd's quorum if there is
+// one. It doesn't wait for the host, which may need the restart of another one.
+func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.Restart {
+	r := cp.RestartBroken(m, change)
+	r.Check = func(ctx context.Context) error {
+		if view, err := cp.ask(ctx, m); err != nil || view.Status.Leader == 0 {
+			return nil //nolint:nilerr // its member isn't part of a quorum
+		}
+		return cp.awaitOthers(ctx, m, startTimeout, nil)
+	}
+	r.Await = nil
+	return r
+}
+
 // RestartBroken returns the restart of a controller that serves no clients. It doesn't need the others, etcd or the
 // API beforehand. So the caller has to know that it can't make things worse.
 func (cp *ControlPlane) RestartBroken(m *Controller, change step.Step) *machine.Restart {

@@ -38,7 +38,7 @@ func (cp *ControlPlane) CheckUpdate(ctx context.Context) []error {
 	if err != nil {
 		return []error{err}
 	}
-	problems := slices.Concat(cp.CompareMembers(ctx, members), cp.checkVoters(ctx, members), cp.CheckK0s(), cp.checkAPI(ctx, nil))
+	problems := slices.Concat(cp.CompareMembers(ctx, members), cp.CheckK0s(), cp.checkAPI(ctx, nil))
 	for _, s := range cp.Unlisted {
 		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same settings: add it "+
 			"with `kubectl ha-join -f FILE %s`", s.Name, s.Address))

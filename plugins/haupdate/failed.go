@@ -1,0 +1,80 @@
+package haupdate
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// failedControllers returns the controllers on which k0s fails in a way that its settings or a restart can repair.
+func failedControllers(s *health.Snapshot) []string {
+	var names []string
+	findings := health.Diagnose(s).Findings
+	for _, f := range findings.With(health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing) {
+		names = append(names, f.Hosts...)
+	}
+	return names
+}
+
+// restartFailed gives failed controllers the settings in the cluster file, and restarts k0s there. The update itself
+// couldn't, because it only restarts a controller while all others work. Without --restart, this leaves out those that
+// already have these settings. If none is left, it returns nil.
+func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snapshot, restart bool) (*repair, error) {
+	cp, names := op.ControlPlane, failedControllers(s)
+	if len(names) == 0 {
+		return nil, nil
+	}
+	d, _ := drift.Compare(ctx, cp, nil, cp.Parallel) // the update reports the hosts that can't be compared
+	updates := slices.DeleteFunc(d.Controllers, func(u *drift.Update) bool {
+		u.Upgrade = "" // a new version needs a healthy control plane
+		u.Ignore(nil)
+		return !slices.Contains(names, u.Name()) || len(u.Changes) == 0 && u.Installed() && !restart
+	})
+	if len(updates) == 0 {
+		return nil, nil
+	}
+	if err := op.Preflight(ctx, machine.Problems(machine.Each(ctx, updates, cp.Parallel, checkRepair))); err != nil {
+		return nil, err
+	}
+	cp.MarkVoters(s.Etcd.Members)
+	r := &repair{}
+	var controllers []*controlplane.Controller
+	var lines []string
+	for _, u := range updates {
+		controllers, r.renews = append(controllers, u.Controller), append(r.renews, u.Name())
+		lines = append(lines, drift.Table(u.Name()+": restart k0s", u.Changes))
+	}
+	r.plan = "k0s doesn't work on " + health.List(r.renews) + ". To repair that:\n" + strings.Join(lines, "\n") + "\n"
+	restartAll := func(ctx context.Context) error {
+		for _, u := range updates {
+			a := newAttempt(cp, u, nil)
+			write := step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
+			if err := cp.RestartFailed(u.Controller, write).Run(ctx, cp.Report); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	r.steps = []step.Step{
+		{ID: "restart-failed", Title: "Restart the failed controllers", Detail: fixed(lines), Run: restartAll},
+		controlplane.AwaitRepaired("Wait for the controllers", cp, controllers),
+	}
+	return r, nil
+}
+
+// checkRepair returns an error if a failed controller can't get the settings in the cluster file.
+func checkRepair(ctx context.Context, u *drift.Update) error {
+	if u.Controller.Config != nil { // otherwise, every field seems to change
+		if err := checkChanges(u); err != nil {
+			return err
+		}
+	}
+	return checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+}

@@ -262,6 +262,10 @@ func situations() []situation {
 
 		{"certificates expire soon", CertificateExpiring, func(s healthy) { s.expire("etcd/peer.crt", 29*day) }},
 		{"certificates have expired", CertificateExpired, func(s healthy) { s.failEtcd(0, 1, 2); s.expire("server.crt", -17*time.Minute) }},
+		{"clients get an expired certificate", CertificateExpired, func(s healthy) {
+			s.expire("server.crt", -day)
+			s.Endpoint.Reach = refused
+		}},
 		{"the kubeconfig expires soon", KubeconfigExpiring, func(s healthy) { s.expireKubeconfig(29 * day) }},
 		{"the kubeconfig has expired", KubeconfigExpired, func(s healthy) { s.expireKubeconfig(-day) }},
 		{"a CA expires soon", CAExpiring, func(s healthy) { s.expire("etcd/ca.crt", 3*day) }},

@@ -46,7 +46,8 @@ func (d *diagnosis) endpointRows() []Row {
 		rows[last].Findings = nil // keepalived follows HAProxy
 	}
 	explained := slices.ContainsFunc(rows, func(r Row) bool { return len(r.Findings.Of(Problem)) > 0 })
-	if e.Reach != nil && !explained {
+	expired := len(d.findings.With(CertificateExpired, CAExpired)) > 0 // such a controller may still receive traffic
+	if e.Reach != nil && !explained && !expired {
 		rows[0].add(finding(APIUnreachable, Problem, "", "this machine can't reach the API at %s", e.URL).detail(e.Reach.Text).
 			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")))
 	}

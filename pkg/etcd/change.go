@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -38,6 +39,17 @@ func (c *Client) Remove(ctx context.Context, member Member) error {
 func (c *Client) Promote(ctx context.Context, member Member) error {
 	if _, err := c.api.MemberPromote(ctx, member.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotLearner) {
 		return fmt.Errorf("promoting %s to an etcd voter: %w", member, markUnsafe(err))
+	}
+	return nil
+}
+
+// PeerAt returns the address and port at which k0s's etcd on a host listens for other members.
+func PeerAt(address netip.Addr) string { return netip.AddrPortFrom(address, 2380).String() }
+
+// SetPeer changes the address and port at which the other members reach a member. No other member can have the same.
+func (c *Client) SetPeer(ctx context.Context, member Member, peer string) error {
+	if _, err := c.api.MemberUpdate(ctx, member.ID, []string{"https://" + peer}); err != nil {
+		return fmt.Errorf("changing the peer URL of %s: %w", member, err)
 	}
 	return nil
 }

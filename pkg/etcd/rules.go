@@ -184,7 +184,8 @@ func SnapshotSource(s State) (Member, error) {
 		}
 	}
 	if !found {
-		return Member{}, errors.New("no voter with an intact database is reachable: bring a controller back first")
+		return Member{}, errors.New("no voter with an intact database is reachable: bring a controller back first, " +
+			"or run `kubectl ha-recover -f FILE`, which keeps a copy of each controller's data")
 	}
 	return source, nil
 }

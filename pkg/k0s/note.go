@@ -15,14 +15,17 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Note tells the next run how far an interrupted recovery or restore has come. It's stored inside etcd's data, so it
+// Note tells the next run how far an interrupted recovery, restore or move has come. It's in etcd's data, so it
 // disappears with that data. The host may have been repaired since, so compare the note with the host before you use it.
 type Note struct {
 	Cluster string    `json:"cluster"` // fingerprint of the cluster's CA
 	Began   time.Time `json:"began"`   // when the first run began
 
-	// Backup is the checksum of the snapshot that a restore has created the data from. The other fields are for a recovery.
+	// Backup is the checksum of the snapshot that a restore has created the data from.
 	Backup []byte `json:"backup,omitempty"`
+
+	// MovedFrom is the host's former address, while ha-update moves it to a new one.
+	MovedFrom string `json:"movedFrom,omitempty"`
 
 	EtcdCluster uint64        `json:"etcdCluster,omitempty"` // ID of etcd's cluster, which a restore changes
 	Member      uint64        `json:"member,omitempty"`      // ID of the host's member; 0 if its etcd didn't respond

@@ -4,12 +4,16 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/netip"
 	"strconv"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	corev1client "k8s.io/client-go/kubernetes/typed/core/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // NoteName is the ConfigMap in kube-system with the addresses of the controllers and load balancers. Its entry NoteKey is
@@ -50,7 +54,24 @@ func (c *Cluster) Note(ctx context.Context) (string, error) {
 // LastRemoved returns the name from SetLastRemoved, or "" if there's none.
 func (c *Cluster) LastRemoved(ctx context.Context) (string, error) {
 	entries, err := noteEntries(ctx, c.ConfigMaps())
-	return entries[lastRemovedKey], err
+	name, _, _ := strings.Cut(entries[lastRemovedKey], " ")
+	return name, err
+}
+
+// SetRemoving is like SetLastRemoved, and also saves the address of a host that nothing else has.
+func (c *Cluster) SetRemoving(ctx context.Context, name string, address netip.Addr) error {
+	return c.SetLastRemoved(ctx, name+" "+address.String())
+}
+
+// RemovingAt returns the address that SetRemoving has saved with this name, or an invalid one.
+func (c *Cluster) RemovingAt(ctx context.Context, name string) (netip.Addr, error) {
+	entries, err := noteEntries(ctx, c.ConfigMaps())
+	saved, rest, _ := strings.Cut(entries[lastRemovedKey], " ")
+	if saved != name {
+		return netip.Addr{}, err
+	}
+	address, _ := ipaddr.Parse(rest)
+	return address, nil
 }
 
 func noteEntries(ctx context.Context, configMaps corev1client.ConfigMapInterface) (map[string]string, error) {

@@ -55,7 +55,7 @@ func checkReplacement(ctx context.Context, op *operation.Operation, r removalOpt
 		return nil, ctx.Err()
 	}
 	member, exists := s.Member(l.member.ID)
-	l.first = !exists || member.Learner || !s.Healthy(member)
+	l.first = !exists || member.Learner || !s.Healthy(member) || l.entry == nil
 	var leaving []etcd.Member
 	if l.first { // otherwise, it has to be healthy while the new controller joins, like the other members
 		cp.Exclude(l.entry)
@@ -190,7 +190,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 		}
 	} else if address := l.answersAt(ctx, cp); address != "" {
 		l.alive = true
-		why := fmt.Sprintf("it isn't in the cluster file; to add it, run `%s %s`", op.Options.WithClusterFlags("kubectl ha-join"), l.addresses[0])
+		why := "it isn't in the cluster file"
 		if l.problem != nil {
 			why = l.problem.Error()
 		}

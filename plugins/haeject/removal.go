@@ -56,7 +56,7 @@ type removal struct {
 type subject struct {
 	names      []string                 // lowercase
 	addresses  []netip.Addr             // possible addresses in HAProxy; messages show the first one
-	host       *controlplane.Controller // nil if the host is unreachable or not in the cluster file
+	host       *controlplane.Controller // nil if the host is unreachable
 	entry      *config.HostEntry        // in the cluster file; nil if it has none
 	problem    error                    // why the host is unreachable
 	member     etcd.Member              // its ID is 0 if etcd doesn't have the member
@@ -183,6 +183,18 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	}
 	cp.Locate(ctx)
 	known = identities(cp, s)
+	if found, err = identify(r.Name, known); err != nil {
+		return nil, &cli.UsageError{Err: err}
+	}
+	var unlistedProblem error
+	if located := newRemoval(found, r); located.entry == nil {
+		var m *controlplane.Controller
+		if m, unlistedProblem = located.findUnlisted(ctx, cp, k); m != nil {
+			known = append(known, identityOf(m))
+			found, _ = identify(r.Name, known) // the next call returns the same error
+			l.host = newRemoval(found, r).host
+		}
+	}
 	for _, o := range objects {
 		known = append(known, identityOfEtcdMember(o))
 	}
@@ -199,6 +211,9 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	if l = newRemoval(found, r); l.host != nil && l.host != confirmed {
 		return nil, cli.Refuse("only an EtcdMember object says that %q is the controller %s, which isn't enough to "+
 			"reset it: if you mean this controller, use the name %[2]s", r.Name, l.host.Name())
+	}
+	if !slices.Contains(cp.File.Cluster.Hosts, l.entry) {
+		l.entry, l.problem = nil, unlistedProblem
 	}
 	l.k0sName = k0sName(found, known)
 	l.nodeName = nodeName(found, l.k0sName)

@@ -19,6 +19,7 @@ func steps(op *operation.Operation, l *removal) []step.Step {
 	return l.untilRemoved([]step.Step{
 		checkQuorum("Check that removal is safe", cp, l),
 		snapshot("Take an etcd snapshot", cp, l),
+		saveAddress("Save the host's address", cp, l),
 		annotate("Mark the controller for removal", cp, l),
 		lb.Drain("Stop sending traffic to the controller", l.target()),
 		moveLeader("Transfer etcd leadership", cp, l),

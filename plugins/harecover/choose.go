@@ -8,14 +8,16 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // candidate is a reachable controller that could become the only etcd member.
 type candidate struct {
 	name string
 	data data
-	view etcd.View // if its data is available or halted
-	note k0s.Note  // from an interrupted recovery; zero if there's none
+	view etcd.View          // if its data is available, stored or halted
+	note k0s.Note           // from an interrupted recovery; zero if there's none
+	move *controlplane.Move // nil unless its host has a new address, at which the other members don't accept it
 }
 
 // data is the state of a controller's etcd data.
@@ -26,6 +28,7 @@ const (
 	stopped        // k0s isn't running, so the data's age is unknown
 	broken         // k0s is running, but its etcd doesn't respond
 	available      // its etcd responds
+	stored         // its etcd has no quorum or a new address, and doesn't respond, but its files are readable
 	halted         // a recovery has stopped k0s, and the data hasn't changed since
 )
 
@@ -47,7 +50,7 @@ func (c candidate) chosenBefore() bool { return c.note.Member != 0 && c.note.Mem
 
 // eligible reports whether its data is known, and may be the most recent.
 func (c candidate) eligible() bool {
-	return c.data == available || c.data == halted && c.chosenBefore()
+	return c.data == available || c.data == stored || c.data == halted && c.chosenBefore()
 }
 
 // isolated reports whether an interrupted recovery has made it the only member, and hasn't started it yet.
@@ -75,7 +78,7 @@ func names(candidates []candidate, condition func(candidate) bool) []string {
 //
 // A note never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
 func choose(candidates []candidate, voters int) (int, error) {
-	known := names(candidates, func(c candidate) bool { return c.member() != 0 })
+	known := names(candidates, func(c candidate) bool { return c.member() != 0 && c.move == nil })
 	enough := voters > 0 && len(known) >= etcd.Quorum(voters) && !slices.ContainsFunc(candidates, candidate.isolated)
 	toStart := names(candidates, func(c candidate) bool {
 		hasSurvivor := slices.ContainsFunc(candidates, func(s candidate) bool {

@@ -38,6 +38,13 @@ func with(c candidate, change func(*candidate)) candidate {
 	return c
 }
 
+func moved(c candidate) candidate {
+	c.move = &controlplane.Move{}
+	return c
+}
+
+func rebooted(c *candidate) { c.data = stored }
+
 func isolated(c *candidate) { c.note.Isolated = true }
 
 func TestChoose(t *testing.T) {
@@ -54,6 +61,11 @@ func TestChoose(t *testing.T) {
 		"stopped":           {5, []candidate{live("a", 7), {name: "b", data: stopped}}, "k0s is stopped on b."},
 		"no data":           {0, []candidate{{name: "a"}}, "restore a backup with --from-backup"},
 		"only damaged data": {0, []candidate{{name: "a", data: broken}}, "etcd doesn't start on a"},
+
+		"all have moved":        {3, []candidate{moved(live("a", 7)), moved(live("b", 9)), live("c", 8)}, "b"},
+		"moved and rebooted":    {3, []candidate{moved(live("a", 7)), with(moved(live("b", 9)), rebooted)}, "b"},
+		"rebooted":              {3, []candidate{with(live("a", 7), rebooted)}, "a"},
+		"a quorum has rebooted": {3, []candidate{with(live("a", 7), rebooted), live("b", 7)}, "can't reach each other"},
 
 		"interrupted":                  {5, []candidate{noted("a", halted, 9, 'b'), noted("b", halted, 9, 'b')}, "b"},
 		"only the other one is halted": {5, []candidate{noted("a", halted, 7, 'b'), live("b", 9)}, "b"},

@@ -27,6 +27,7 @@ type recovery struct {
 	members   []etcd.Member              // before the recovery
 	lost      []etcd.Member              // unreachable voters
 	silent    []*controlplane.Controller // unreachable hosts in the file
+	moves     []controlplane.Move        // reachable ones with a new address
 	findings  []string                   // a line for each controller
 	began     time.Time                  // of the first run, which names the copy of the survivor's data
 
@@ -64,10 +65,16 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 			finding = "etcd data " + age(ctx, clients[m.MemberID()], now)
 		case c.note.Unchanged && c.note.Survivor != 0:
 			c, finding = c.halt(), "an interrupted recovery has stopped k0s, and its data hasn't changed since"
+		case m.EtcdData && !c.note.Isolated && c.readFiles(ctx, m):
+			finding = fmt.Sprintf("etcd can't start, and its data ends at raft index %d", c.index())
 		case m.EtcdData && m.Starts():
 			c.data, finding = broken, "etcd doesn't respond, so the age of its data is unknown"
 		case m.EtcdData:
 			c.data, finding = stopped, "k0s is stopped"
+		}
+		if move, moved := m.Moved(c.member(), c.view.Members); moved {
+			c.move = &move
+			finding += "; its former address is " + move.From.String()
 		}
 		i := slices.Index(controllers, m)
 		d.candidates[i], d.findings[i] = c, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, finding)
@@ -79,12 +86,30 @@ func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []
 	return d, err
 }
 
+// readFiles takes the view from the member's files, if starting k0s can't make it respond: its host has a new address,
+// or its etcd has started and waits for a quorum. It reports whether it did that.
+func (c *candidate) readFiles(ctx context.Context, m *controlplane.Controller) bool {
+	view, err := m.StoredView(ctx)
+	if err != nil || view.Status.Learner {
+		return false
+	}
+	_, moved := m.Moved(view.Status.ID, view.Members)
+	if !moved && !machine.CompletesHandshake(ctx, m.Conn, etcd.PeerAt(m.Address)) {
+		return false
+	}
+	c.data, c.view = stored, view
+	return true
+}
+
 // members returns etcd's members before the recovery.
 func (d diagnosis) members() []etcd.Member {
 	for _, c := range d.candidates {
 		if c.formed() || c.data == halted && c.chosenBefore() {
 			return c.note.Members
 		}
+	}
+	if i := mostRecent(d.candidates); i >= 0 && d.candidates[i].data == stored {
+		return d.candidates[i].view.Members
 	}
 	return d.state.Members
 }
@@ -119,9 +144,12 @@ func (d diagnosis) patience() time.Duration {
 		if c.note.Isolated && c.data == broken { // an interrupted run has just started k0s
 			return time.Minute
 		}
-		count[c.data]++
+		if c.move == nil {
+			count[c.data]++
+		}
 	}
-	if d.state.HasQuorum() || count[broken] == 0 && count[available] < etcd.Quorum(etcd.Voters(d.state.Members)) {
+	starting := count[broken] + count[stored]
+	if d.state.HasQuorum() || starting == 0 && count[available] < etcd.Quorum(etcd.Voters(d.state.Members)) {
 		return 0
 	}
 	return settleTimeout
@@ -190,6 +218,9 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 	for i, m := range cp.Controllers {
 		// Once the survivor works, a host with other data may have returned. Only the user knows what that data is worth.
 		c := d.candidates[i]
+		if c.move != nil {
+			r.moves = append(r.moves, *c.move)
+		}
 		replaceable := !r.formed || c.data == missing || c.note.Unchanged && c.note.Survivor == chosen.member()
 		switch {
 		case m == r.survivor:
@@ -200,7 +231,7 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 		}
 	}
 	for _, member := range r.members {
-		if !member.Learner && !slices.ContainsFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Runs(member) }) {
+		if !member.Learner && !r.reaches(member, cp.Controllers) {
 			r.lost = append(r.lost, member)
 		}
 	}
@@ -219,10 +250,28 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 	return r, nil
 }
 
+// reaches reports whether one of the controllers runs the member. A new address can be that of a lost member.
+func (r *recovery) reaches(member etcd.Member, controllers []*controlplane.Controller) bool {
+	return slices.ContainsFunc(controllers, func(m *controlplane.Controller) bool {
+		if move, moved := r.moveOf(m); moved {
+			return move.Member.ID == member.ID
+		}
+		return m.Runs(member)
+	})
+}
+
+func (r *recovery) moveOf(m *controlplane.Controller) (controlplane.Move, bool) {
+	i := slices.IndexFunc(r.moves, func(move controlplane.Move) bool { return move.Controller == m })
+	if i < 0 {
+		return controlplane.Move{}, false
+	}
+	return r.moves[i], true
+}
+
 // check returns an error with the reasons why the survivor can't become the only member.
 func (r *recovery) check(ctx context.Context, op *operation.Operation) error {
 	lb := op.LoadBalancer
-	var problems []error
+	problems := op.ControlPlane.CheckMoves(ctx, r.moves)
 	for _, m := range r.silent {
 		var unreachable *host.UnreachableError
 		if !errors.As(m.Problem, &unreachable) {

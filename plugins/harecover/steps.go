@@ -19,6 +19,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // steps returns the steps in the order in which they run. The other controllers stop first, because together with unreachable ones, they could
@@ -28,11 +29,14 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 	return []step.Step{
 		recheck("Check that recovery is still needed", cp, r),
 		stopAll("Stop k0s", s, r),
+		r.ifMoved(syncerinstall.Allow("Let the syncer use the new address", cp, lb, nil)),
 		route("Send traffic only to the survivor", lb, r),
 		copyData("Copy the survivor's etcd data", r),
 		isolate("Make the survivor the only etcd member", cp, r),
+		r.ifMoved(writeAddress("Write its new address", cp, r.survivor)),
 		controlplane.Start("Start k0s on the survivor", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
+		r.ifMoved(lb.Add("add-survivor", "Add it to the load balancer", cp.AllServers, nil)),
 		deleteObjects("Delete the objects of the other controllers", cp),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		keepData("Keep the other controllers' etcd data", s, r),
@@ -64,6 +68,26 @@ func (r *recovery) unlessFormed(s step.Step) step.Step {
 		}
 		return ""
 	})
+}
+
+// ifMoved skips a step unless the survivor has a new address.
+func (r *recovery) ifMoved(s step.Step) step.Step {
+	return s.SkipIf(func() string {
+		if _, moved := r.moveOf(r.survivor); !moved {
+			return "its address stays the same"
+		}
+		return ""
+	})
+}
+
+// writeAddress makes k0s use the host's new address. k0s renews its certificates when it starts.
+func writeAddress(title string, cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
+	return step.Step{
+		ID:     "write-address",
+		Title:  title,
+		Detail: func(ctx context.Context) ([]string, error) { return cp.DetailAddress(ctx, m) },
+		Run:    func(ctx context.Context) error { return cp.WriteAddress(ctx, m) },
+	}
 }
 
 // recheck refuses to continue if the survivor is no longer the right one. While the user read the questions, the network or
@@ -186,7 +210,7 @@ func isolate(title string, cp *controlplane.ControlPlane, r *recovery) step.Step
 	})
 }
 
-// runIsolated runs the host's etcd until it's the only member.
+// runIsolated runs the host's etcd until it's the only member, and has the host's address.
 func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller, note k0s.Note) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -198,13 +222,16 @@ func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlp
 		ended <- err
 	}()
 	err := cp.Await(ctx, m.Name()+" is the only etcd member", func(ctx context.Context) error {
-		state, _, err := cp.Ask(ctx, []*controlplane.Controller{m})
+		state, clients, err := cp.Ask(ctx, []*controlplane.Controller{m})
 		switch {
 		case err != nil:
 			m.MarkStopped() // to connect again
 			return err
 		case len(state.Members) != 1 || !state.HasQuorum():
 			return fmt.Errorf("it has %d members", len(state.Members))
+		}
+		if move, moved := m.Moved(m.MemberID(), state.Members); moved {
+			return clients[m.MemberID()].SetPeer(ctx, move.Member, etcd.PeerAt(m.Address))
 		}
 		return nil
 	})

@@ -30,6 +30,9 @@ func planRepair(ctx context.Context, op *operation.Operation, s *health.Snapshot
 		}
 		return renewExpired(op.ControlPlane, names), nil
 	}
+	if r := findMoves(ctx, op.ControlPlane, s.Etcd); len(r.moves) > 0 {
+		return r.plan(ctx, op, s)
+	}
 	if s.Etcd.Full() {
 		return raiseQuota(ctx, op, s.Etcd)
 	}

@@ -44,6 +44,7 @@ func incidents() []incident {
 		etcdIncidents(),
 		balancerIncidents(),
 		restartIncidents(),
+		addressIncidents(),
 	)
 }
 

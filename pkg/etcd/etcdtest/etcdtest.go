@@ -188,6 +188,19 @@ func (p *Client) RemoveIdle(_ context.Context, m etcd.Member) error {
 	return nil
 }
 
+// SetPeer changes a member's peer URL, unless another member has it.
+func (p *Client) SetPeer(_ context.Context, m etcd.Member, peer string) error {
+	c, url := p.cluster, "https://"+peer
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if slices.ContainsFunc(c.members, func(o etcd.Member) bool { return o.ID != m.ID && o.PeerURLs[0] == url }) {
+		return errors.New("peer URLs already exist")
+	}
+	i := slices.IndexFunc(c.members, func(o etcd.Member) bool { return o.ID == m.ID })
+	c.members[i].PeerURLs = []string{url}
+	return nil
+}
+
 // MoveLeader makes another member the leader.
 func (p *Client) MoveLeader(_ context.Context, to etcd.Member) error {
 	p.cluster.note("%x hands over to %x", p.id, to.ID)

@@ -126,8 +126,8 @@ func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Membe
 		switch {
 		case found:
 		case known:
-			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: correct privateAddress in the cluster "+
-				"file",
+			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
+				"run `kubectl ha-update -f FILE`. Otherwise, correct privateAddress in the cluster file",
 				m.Conn.Name(), strings.Join(other.PeerURLs, ", "), m.Address))
 		case m != cp.Seed && m.BelongsToCluster() && m.EtcdData && !m.leftover: // k0s can't join with old data
 			problems = append(problems, fmt.Errorf("%s: found data in %s of an etcd member that the cluster no longer has: run "+

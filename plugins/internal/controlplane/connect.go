@@ -50,6 +50,7 @@ type Etcd interface {
 	Promote(ctx context.Context, member etcd.Member) error
 	Remove(ctx context.Context, member etcd.Member) error
 	RemoveIdle(ctx context.Context, member etcd.Member) error
+	SetPeer(ctx context.Context, member etcd.Member, peer string) error
 	MoveLeader(ctx context.Context, to etcd.Member) error
 	Compact(ctx context.Context) error
 	Defragment(ctx context.Context) error

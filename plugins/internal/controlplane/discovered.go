@@ -50,9 +50,9 @@ func (cp *ControlPlane) isNamed(m *Controller) bool {
 // inspectHost inspects a host. If objects in the cluster have led to the wrong one, it counts as unreachable.
 func (cp *ControlPlane) inspectHost(ctx context.Context, m *Controller, connect machine.ConnectFunc,
 	inspectRole func(*Controller, context.Context) error) {
-	m.Discovered = cp.Discovery != nil
+	m.Discovered = m.Discovered || cp.Discovery != nil
 	m.inspect(ctx, connect, inspectRole)
-	if !m.Inspected || !m.Discovered {
+	if !m.Inspected || cp.Discovery == nil {
 		return
 	}
 	if err := cp.verify(ctx, m); err != nil {

@@ -103,6 +103,8 @@ func recordOf(note *k0s.Note, updating bool) *health.Record {
 	switch {
 	case note != nil && note.Backup != nil:
 		return &health.Record{Command: "ha-recover", Restored: true}
+	case note != nil && note.MovedFrom != "":
+		return &health.Record{Command: "ha-update"}
 	case note != nil && (note.Unchanged || note.Isolated || len(note.Joining) > 0):
 		return &health.Record{Command: "ha-recover", Isolated: note.Isolated, Joining: len(note.Joining) > 0}
 	case updating:

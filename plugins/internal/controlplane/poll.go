@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"sync"
 
@@ -80,21 +81,15 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	for _, member := range s.Members {
 		_, answered := s.Views[member.ID]
 		address, err := peerAddress(member)
-		tried := slices.ContainsFunc(slices.Concat(cp.hosts, others), func(m *Controller) bool { return m.Runs(member) })
+		isHost := func(m *Controller) bool { return m.Runs(member) || m.movedFrom(member) }
+		tried := slices.ContainsFunc(slices.Concat(cp.hosts, others), isHost)
 		if answered || tried || err != nil {
 			continue
 		}
-		entry := &config.HostEntry{Conn: cp.File.Cluster.ConnectionsTo(address.String())[0], Role: config.RoleController}
-		if all := cp.File.Cluster.Controllers(); len(all) > 0 {
-			entry.DataDir = all[0].DataDir
-		}
-		hosts = append(hosts, &Controller{Machine: &machine.Machine{Entry: entry}})
+		hosts = append(hosts, cp.unlisted(address))
 	}
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
-			return cp.ConnectUnlisted(ctx, m.Entry)
-		}
-		if cp.inspectHost(ctx, m, connect, (*Controller).inspectK0s); m.Problem != nil {
+		if cp.inspectUnlisted(ctx, m); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)
 		} else if cp.isForeign(m) { // another network can use the same addresses
 			m.Inspected, m.Problem = false, m.At(errors.New("it belongs to another cluster: add the member's host to the file"))
@@ -104,6 +99,30 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	cp.hosts = append(cp.hosts, hosts...)
 	cp.unlistedHosts = append(cp.unlistedHosts, hosts...)
 	return slices.DeleteFunc(hosts, func(m *Controller) bool { return !m.Inspected })
+}
+
+// InspectUnlisted inspects a controller that isn't in the file. The caller has to verify who it is.
+func (cp *ControlPlane) InspectUnlisted(ctx context.Context, address netip.Addr) *Controller {
+	m := cp.unlisted(address)
+	cp.inspectUnlisted(ctx, m)
+	cp.hosts = append(cp.hosts, m)
+	return m
+}
+
+// unlisted returns a controller that isn't in the file. Its inspection takes its settings from k0s's service.
+func (cp *ControlPlane) unlisted(address netip.Addr) *Controller {
+	entry := &config.HostEntry{Conn: cp.File.Cluster.ConnectionsTo(address.String())[0], Role: config.RoleController}
+	if all := cp.File.Cluster.Controllers(); len(all) > 0 {
+		entry.DataDir = all[0].DataDir
+	}
+	return &Controller{Machine: &machine.Machine{Entry: entry, Discovered: true}}
+}
+
+func (cp *ControlPlane) inspectUnlisted(ctx context.Context, m *Controller) {
+	connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
+		return cp.ConnectUnlisted(ctx, m.Entry)
+	}
+	cp.inspectHost(ctx, m, connect, (*Controller).inspectK0s)
 }
 
 // ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.

@@ -217,6 +217,11 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 	return machine.Problems(host.Each(ctx, routes, 4*op.Settings.Parallel, func(ctx context.Context, r route) error { return r.check(ctx) }))
 }
 
+// CheckRoute checks that a host can reach an address and port.
+func CheckRoute(ctx context.Context, from machine.Conn, to string) error {
+	return route{from: from, to: to}.check(ctx)
+}
+
 // route is a connection that a host has to be able to open.
 type route struct {
 	from   machine.Conn

@@ -1,0 +1,185 @@
+package etcd
+
+import (
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// etcd only serves clients once it has had a quorum since its start (v3.6.14, embed/serve.go). It doesn't start at all
+// if its host no longer has its peer address. This file reads a few kilobytes of such a member's files instead.
+
+// Files reads a part of a member's files. Near the end of a file, the result can be shorter.
+type Files interface {
+	// LogStart returns the beginning of any file of the write-ahead log.
+	LogStart(ctx context.Context) ([]byte, error)
+	// Database returns a part of the database.
+	Database(ctx context.Context, offset, size int) ([]byte, error)
+}
+
+var errDamaged = errors.New("it's damaged, or has an unknown format")
+
+// StoredView returns the IDs, the index and the member list of a member that doesn't respond. It changes nothing. After
+// a power failure, the index can lack the entries of the last 100 ms, which are only in the log.
+func StoredView(ctx context.Context, files Files) (View, error) {
+	start, err := files.LogStart(ctx)
+	var ids etcdserverpb.Metadata
+	if err == nil {
+		ids, err = parseLogStart(start)
+	}
+	if err != nil {
+		return View{}, fmt.Errorf("reading etcd's log: %w", err)
+	}
+	view := View{Status: Status{ID: ids.NodeID, Cluster: ids.ClusterID}, ReadErr: errors.New("it doesn't respond")}
+	if err := view.readDatabase(ctx, files); err != nil {
+		return View{}, fmt.Errorf("reading etcd's database: %w", err)
+	}
+	return view, nil
+}
+
+// parseLogStart returns the content of the second record. Each record is a length, a protobuf message with two numbers
+// and the content, and padding to 8 bytes (etcd v3.6.14, storage/wal).
+func parseLogStart(data []byte) (ids etcdserverpb.Metadata, err error) {
+	const lengthSize = 8
+	first := (number(data, 0, 4) + 7) &^ 7
+	second := lengthSize + first
+	record := part(data, second+lengthSize, number(data, second, 4))
+	for range 3 { // the type, the checksum and the length of the content, each after its field's tag
+		_, size := binary.Uvarint(part(record, 1, len(record)-1))
+		record = part(record, 1+size, len(record)-1-size)
+	}
+	if ids.Unmarshal(record) != nil || ids.NodeID == 0 || ids.ClusterID == 0 {
+		return ids, errDamaged
+	}
+	return ids, nil
+}
+
+func (v *View) readDatabase(ctx context.Context, files Files) error {
+	db := &database{files: files}
+	buckets, err := db.buckets(ctx)
+	if err != nil {
+		return err
+	}
+	meta, err := db.bucket(ctx, buckets["meta"])
+	if err != nil {
+		return err
+	}
+	members, err := db.bucket(ctx, buckets["members"])
+	if err != nil {
+		return err
+	}
+	index := meta["consistent_index"]
+	if len(index) != 8 {
+		return errDamaged
+	}
+	v.Status.Index = binary.BigEndian.Uint64(index)
+	for _, text := range members {
+		var stored struct {
+			Member
+			IsLearner bool `json:"isLearner"`
+		}
+		if json.Unmarshal(text, &stored) != nil {
+			return errDamaged
+		}
+		stored.Learner = stored.IsLearner
+		v.Status.Learner = v.Status.Learner || stored.Learner && stored.ID == v.Status.ID
+		v.Members = append(v.Members, stored.Member)
+	}
+	sortMembers(v.Members)
+	return nil
+}
+
+// database reads small buckets of a bbolt file (bbolt v1.4.3, internal/common). bbolt itself needs the whole file,
+// which can have gigabytes.
+type database struct {
+	files    Files
+	pageSize int
+	reads    int
+}
+
+// The layout of a bbolt file, and limits for one that's damaged.
+const (
+	headerSize   = 16 // of a page, an element and a bucket
+	boltMagic    = 0xED0CDAED
+	branchPage   = 1
+	leafPage     = 2
+	maxPageSize  = 64 << 10
+	maxPageReads = 32
+)
+
+// buckets returns the content of the root bucket. The first two pages lead to it, and the newer one counts.
+func (db *database) buckets(ctx context.Context) (map[string][]byte, error) {
+	const magicAt, pageSizeAt, rootAt, transactionAt = 16, 24, 32, 64
+	start, err := db.files.Database(ctx, 0, 2*maxPageSize)
+	if err != nil {
+		return nil, err
+	}
+	db.pageSize = min(number(start, pageSizeAt, 4), maxPageSize)
+	meta, other := part(start, 0, db.pageSize), part(start, db.pageSize, db.pageSize)
+	if number(other, transactionAt, 8) > number(meta, transactionAt, 8) {
+		meta = other
+	}
+	if uint32(number(meta, magicAt, 4)) != boltMagic {
+		return nil, errDamaged
+	}
+	return db.bucket(ctx, part(meta, rootAt, headerSize))
+}
+
+// bucket returns the keys and values of a bucket. Its header has the number of its page, or is followed by that page.
+func (db *database) bucket(ctx context.Context, header []byte) (map[string][]byte, error) {
+	values := map[string][]byte{}
+	if id := number(header, 0, 8); id != 0 {
+		return values, db.readPage(ctx, id, values)
+	}
+	return values, db.parsePage(ctx, part(header, headerSize, len(header)-headerSize), values)
+}
+
+func (db *database) readPage(ctx context.Context, id int, values map[string][]byte) error {
+	if db.reads++; db.reads > maxPageReads {
+		return errDamaged
+	}
+	page, err := db.files.Database(ctx, id*db.pageSize, 4*db.pageSize) // a page can overflow into the next ones
+	if err != nil {
+		return err
+	}
+	return db.parsePage(ctx, page, values)
+}
+
+func (db *database) parsePage(ctx context.Context, page []byte, values map[string][]byte) error {
+	kind, count := number(page, 8, 2), number(page, 10, 2)
+	if kind != branchPage && kind != leafPage {
+		return errDamaged
+	}
+	for i := range count {
+		element := headerSize + i*headerSize
+		if kind == branchPage {
+			if err := db.readPage(ctx, number(page, element+8, 8), values); err != nil {
+				return err
+			}
+			continue
+		}
+		key := element + number(page, element+4, 4)
+		keySize, valueSize := number(page, element+8, 4), number(page, element+12, 4)
+		values[string(part(page, key, keySize))] = part(page, key+keySize, valueSize)
+	}
+	return nil
+}
+
+// part returns a part of the data, or nil if the data doesn't have it.
+func part(data []byte, offset, size int) []byte {
+	if offset < 0 || size < 0 || size > len(data)-offset {
+		return nil
+	}
+	return data[offset : offset+size]
+}
+
+// number returns a little-endian number of up to 8 bytes, or 0 if the data doesn't have it.
+func number(data []byte, offset, size int) int {
+	var padded [8]byte
+	copy(padded[:], part(data, offset, size))
+	return int(binary.LittleEndian.Uint64(padded[:])) //nolint:gosec // part rejects negative numbers
+}

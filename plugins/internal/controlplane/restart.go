@@ -159,7 +159,7 @@ func (cp *ControlPlane) AwaitRestart(m *Controller) step.Step {
 	}}
 }
 
-// AwaitRepaired waits until everything runs on controllers whose k0s couldn't finish starting. It may give up once more.
+// AwaitRepaired waits until everything runs on controllers whose k0s couldn't start. It may give up once more.
 func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) step.Step {
 	await := func(ctx context.Context, m *Controller) error {
 		err := cp.Await(ctx, "everything runs on "+m.Name(), func(ctx context.Context) error {

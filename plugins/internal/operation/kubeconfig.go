@@ -36,7 +36,8 @@ func (op *Operation) admins(ca string) []kube.Admin {
 
 // ExpiringAdmins returns those of Admins that expire soon, or have expired.
 func (op *Operation) ExpiringAdmins() []kube.Admin {
-	return slices.DeleteFunc(op.Admins(), func(a kube.Admin) bool { return time.Until(a.Expires) >= health.RenewBefore })
+	lasts := func(a kube.Admin) bool { return time.Until(a.Expires) >= health.RenewBefore }
+	return slices.DeleteFunc(op.Admins(), lasts)
 }
 
 // RenewKubeconfigs copies the seed's admin certificate into the user's kubeconfigs, if it's valid for longer.

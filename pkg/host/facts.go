@@ -1,7 +1,6 @@
 package host
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	_ "embed"
@@ -52,23 +51,21 @@ type Facts struct {
 }
 
 //go:embed facts.sh
-var factsScript []byte
+var factsScript string
 
 // Facts gathers all facts in one round trip.
 func (h *Conn) Facts(ctx context.Context) (*Facts, error) {
-	var stdout bytes.Buffer
-	clock := &firstWrite{w: &stdout}
 	asked := time.Now()
-	// Send the script through stdin, so that it doesn't fill up sudo's log.
-	if err := h.collect(ctx, shell.Script("sh -s"), bytes.NewReader(factsScript), clock); err != nil {
-		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, ofScript(err))
+	output, err := h.query(ctx, shell.Trusted(factsScript)) //nolint:forbidigo // an embedded script
+	if err != nil {
+		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, err)
 	}
-	facts, hostClock, err := parseFacts(stdout.String())
+	facts, hostClock, err := parseFacts(string(output.stdout))
 	if err != nil {
 		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, err)
 	}
 	facts.Sudo = h.elevate != ""
-	facts.ClockOffset, facts.ClockOffsetError = hostClock.offset(asked, clock.at)
+	facts.ClockOffset, facts.ClockOffsetError = hostClock.offset(asked, output.began) // the clock comes first
 	return facts, nil
 }
 
@@ -83,19 +80,6 @@ type reading struct {
 func (r reading) offset(asked, answered time.Time) (offset, within time.Duration) {
 	half := answered.Sub(asked) / 2
 	return r.at.Sub(asked.Add(half)), half + r.within
-}
-
-// firstWrite records when the first output arrives, which is the time from the host's clock.
-type firstWrite struct {
-	w  *bytes.Buffer
-	at time.Time
-}
-
-func (f *firstWrite) Write(p []byte) (int, error) {
-	if f.at.IsZero() {
-		f.at = time.Now()
-	}
-	return f.w.Write(p)
 }
 
 // parseFacts parses the output of facts.sh.

@@ -21,16 +21,18 @@ cat <&3`
 // ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist. Like WriteFile
 // and Upload, it refuses to follow a symbolic link in a directory that other users can write.
 func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
-	var content bytes.Buffer
-	err := h.collect(ctx, shell.Script(readScript, path, strconv.Itoa(exitNotExist)), nil, &content)
+	if h.trace != nil {
+		h.trace(h.name, shell.Join([]string{"cat", path}))
+	}
+	file, err := h.query(ctx, shell.Script(readScript, path, strconv.Itoa(exitNotExist)))
 	var failed *CommandError
 	if errors.As(err, &failed) && failed.ExitCode == exitNotExist {
 		err = fs.ErrNotExist
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading %s on %s: %w", path, h.name, ofScript(err))
+		return nil, fmt.Errorf("reading %s on %s: %w", path, h.name, err)
 	}
-	return content.Bytes(), nil
+	return file.stdout, nil
 }
 
 // writeScript replaces the file $path with $size bytes from standard input. If the connection breaks, it receives fewer bytes,

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -24,18 +25,21 @@ type Conn struct {
 
 	elevate string // prefix that runs a command as root: "sudo -n ", or "" for root
 
-	// sessions limits how many commands run in parallel. By default, sshd allows 10 sessions per connection (MaxSessions), and
-	// terminating a command needs one more.
+	// sessions limits how many commands run in parallel. By default, sshd allows 10 sessions per connection
+	// (MaxSessions). Spare sessions count too, and terminating a command needs one more.
 	sessions chan struct{}
 	// ending counts the canceled commands that still have to be terminated on the host.
 	ending sync.WaitGroup
+
+	querying sync.Mutex
+	queries  *queryShell // nil until it's needed
 
 	mu       sync.Mutex
 	services initsystem.ServiceManager
 	packages packagemanager.PackageManager
 }
 
-const maxSessions = 8
+const maxSessions = 8 - spareSessions
 
 // ErrDisconnected means that the connection broke. A command that was running may or may not have finished.
 var ErrDisconnected = errors.New("connection lost")
@@ -49,28 +53,26 @@ func (h *Conn) Name() string { return h.name }
 
 // becomeRoot checks whether commands need sudo, and whether sudo works without a password.
 func (h *Conn) becomeRoot(ctx context.Context) error {
-	uid, err := h.Output(ctx, shell.Script("id -u"), nil)
-	var failed *CommandError
-	if errors.As(err, &failed) {
-		return fmt.Errorf("%w: check that the user is allowed to run commands there", err)
+	var output strings.Builder
+	check := shell.Script(`uid=$(id -u) && echo "$uid" && { [ "$uid" = 0 ] || sudo -n sh -c :; }`)
+	err := ofScript(h.collect(ctx, check, nil, &output))
+	uid := strings.TrimSpace(output.String())
+	if err == nil && uid != "0" {
+		h.elevate = "sudo -n "
 	}
-	if err != nil {
+	failed, refused := errors.AsType[*CommandError](err)
+	if !refused {
 		return err
 	}
-	if strings.TrimSpace(uid) == "0" {
-		return nil
+	if _, notNumber := strconv.Atoi(uid); notNumber != nil {
+		return fmt.Errorf("running a command: %w: check that the user is allowed to run commands there", err)
 	}
-	h.elevate = "sudo -n "
-	_, err = h.Output(ctx, shell.Script("id -u"), nil)
-	if errors.As(err, &failed) {
-		user, address, _ := strings.Cut(h.name, "@")
-		if address == "" {
-			user, address = "uid "+strings.TrimSpace(uid), h.name
-		}
-		return fmt.Errorf("user %q on %s needs passwordless sudo: %s: log in as root, or create a file in "+
-			"/etc/sudoers.d with this line: %s ALL=(ALL) NOPASSWD: ALL", user, address, failed.detail(), user)
+	user, address, _ := strings.Cut(h.name, "@")
+	if address == "" {
+		user, address = "uid "+uid, h.name
 	}
-	return err
+	return fmt.Errorf("user %q on %s needs passwordless sudo: %s: log in as root, or create a file in "+
+		"/etc/sudoers.d with this line: %s ALL=(ALL) NOPASSWD: ALL", user, address, failed.detail(), user)
 }
 
 // DialContext opens a connection from the host. For the network "tcp", the address is "host:port", as seen from the host. For
@@ -89,6 +91,11 @@ func (h *Conn) DialContext(ctx context.Context, network, address string) (net.Co
 // Close closes the connection. Before that, it waits until canceled commands are terminated on the host.
 func (h *Conn) Close() error {
 	h.ending.Wait()
+	h.querying.Lock()
+	defer h.querying.Unlock()
+	if h.queries != nil {
+		h.queries.input.Close() // that ends the shell, without a round trip
+	}
 	if err := h.wire.Close(); err != nil {
 		return fmt.Errorf("closing the connection to %s: %w", h.name, err)
 	}

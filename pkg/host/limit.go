@@ -11,6 +11,8 @@ import (
 // maxOutput limits the output of a command that we keep in memory. Otherwise, a host could use up all of it.
 const maxOutput = 16 << 20
 
+var errTooLarge = fmt.Errorf("the output is larger than %d MiB", maxOutput>>20)
+
 // collect is like Stream, but terminates the command if its output exceeds maxOutput.
 func (h *Conn) collect(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -27,9 +29,8 @@ type limitedWriter struct {
 
 func (l *limitedWriter) Write(p []byte) (int, error) {
 	if l.written += len(p); l.written > maxOutput {
-		err := fmt.Errorf("the output is larger than %d MiB", maxOutput>>20)
-		l.exceeded(err)
-		return 0, err
+		l.exceeded(errTooLarge)
+		return 0, errTooLarge
 	}
 	return l.w.Write(p)
 }

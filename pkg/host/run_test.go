@@ -282,7 +282,7 @@ func TestCancelReturnsIfWriterHangs(t *testing.T) {
 	_, hanging := io.Pipe()
 	done := make(chan error, 1)
 	go func() { done <- h.Stream(ctx, shell.Script("echo hello; sleep 1000"), nil, hanging) }()
-	eventually(t, "the command to run", func() bool { return server.sessions.Load() == 1 })
+	eventually(t, "the command to run", server.isBusy)
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) {
 		t.Errorf("error is %v, want context.Canceled", err)
@@ -319,7 +319,7 @@ func TestLostConnectionIsNotACommandError(t *testing.T) {
 		_, err := h.Output(context.Background(), shell.Script("sleep 1000"), nil)
 		done <- err
 	}()
-	eventually(t, "the command to run", func() bool { return server.sessions.Load() == 1 })
+	eventually(t, "the command to run", server.isBusy)
 	server.disconnectAll()
 	err := <-done
 	var failed *CommandError

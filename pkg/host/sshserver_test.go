@@ -100,6 +100,13 @@ func (s *server) killAll() {
 	}
 }
 
+// isBusy reports whether a command is running.
+func (s *server) isBusy() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.commands) > 0
+}
+
 // program adds a shell script to the server's PATH.
 func (s *server) program(name, script string) {
 	s.t.Helper()

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -40,12 +41,15 @@ type sshWire struct {
 	client *hopClient
 	before []io.Closer // connections to the bastions, in order
 
+	spare   chan opening // sessions for the next commands
+	filling sync.Once
+
 	alive context.Context // ends with the connection, and has the cause
 	cut   context.CancelCauseFunc
 }
 
 func newSSHWire(client *hopClient) *sshWire {
-	w := &sshWire{client: client}
+	w := &sshWire{client: client, spare: make(chan opening, spareSessions)}
 	w.alive, w.cut = context.WithCancelCause(context.Background())
 	return w
 }
@@ -296,8 +300,52 @@ func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reade
 	}
 }
 
-func (w *sshWire) start(command string, stdin io.Reader, stdout, stderr io.Writer) (protocol.Waiter, error) {
-	session, err := w.client.NewSession()
+// spareSessions is how many sessions are opened ahead of time. With one of them, a command takes one round trip instead
+// of two.
+const spareSessions = 2
+
+// opening waits until a session is open.
+type opening func() (*ssh.Session, error)
+
+// open opens a session in the background.
+func (w *sshWire) open() opening {
+	var session *ssh.Session
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		session, err = w.client.NewSession()
+	}()
+	return func() (*ssh.Session, error) {
+		<-done
+		return session, err
+	}
+}
+
+// start runs a command in a spare session. sshd may have refused or closed those a while ago, so the last attempt
+// uses a new one.
+func (w *sshWire) start(command string, stdin io.Reader, stdout, stderr io.Writer) (p protocol.Waiter, err error) {
+	w.filling.Do(func() {
+		for range spareSessions {
+			w.spare <- w.open()
+		}
+	})
+	for range spareSessions + 1 {
+		if w.lost() != nil {
+			return nil, w.lost()
+		}
+		next := <-w.spare
+		w.spare <- w.open()
+		if p, err = next.start(command, stdin, stdout, stderr); err == nil {
+			break
+		}
+	}
+	return p, err
+}
+
+// start only reads the input once the command is running.
+func (o opening) start(command string, stdin io.Reader, stdout, stderr io.Writer) (protocol.Waiter, error) {
+	session, err := o()
 	if err != nil {
 		return nil, fmt.Errorf("opening a session: %w", err)
 	}

@@ -17,7 +17,7 @@ type hangingConn struct {
 }
 
 func (c hangingConn) OpenChannel(string, []byte) (ssh.Channel, <-chan *ssh.Request, error) {
-	close(c.requested)
+	c.requested <- struct{}{}
 	select {}
 }
 

@@ -58,8 +58,7 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			return nil, err
 		}
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
-		prefetching := controlplane.Prefetch(connect, o.Cluster, o.Timeout)
-		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(prefetching))
+		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(connect.WithTimeout(o.Timeout)))
 		conn.cp.Patience = o.Timeout
 		conn.cp.Connect(ctx)
 		if err := conn.cp.CheckCluster(); err != nil {

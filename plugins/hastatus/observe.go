@@ -44,7 +44,7 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	connector := o.Connector(reporter)
 	connector.Timeout = o.Timeout
 	settings := &machine.Settings{Parallel: parallel, Timeout: o.Timeout, Report: reporter}
-	connect := controlplane.ConnectThrough(controlplane.Prefetch(machine.ConnectBy(connector), o.Cluster, o.Timeout))
+	connect := controlplane.ConnectThrough(machine.ConnectBy(connector).WithTimeout(o.Timeout))
 	op := operation.New(&o.Options, commandName, settings, connect)
 	defer op.Close()
 	op.ControlPlane.Patience = o.Timeout

@@ -3,12 +3,13 @@
 package e2e
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"crypto/ed25519"
 	"fmt"
-	"io"
 	"net"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -98,27 +99,47 @@ func (r *replay) serve(ctx context.Context, listener net.Listener, name string) 
 	go ssh.DiscardRequests(requests)
 	for c := range channels {
 		if channel, requests, err := c.Accept(); err == nil {
-			go r.respond(ctx, channel, <-requests, name)
+			go r.respond(ctx, channel, requests, name)
 		}
 	}
 }
 
-func (r *replay) respond(ctx context.Context, channel ssh.Channel, request *ssh.Request, name string) {
-	const latency = 100 * time.Millisecond // of the network and the command
+// endOfQuery matches the end of a script for the shell that stays open, with the mark that ends its output.
+var endOfQuery = regexp.MustCompile(`\$error" '\n(\w+)\n'\n$`)
+
+func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-chan *ssh.Request, name string) {
 	defer channel.Close()
+	request := <-requests
+	if request == nil { // a spare session
+		return
+	}
 	var payload struct{ Command string }
 	ssh.Unmarshal(request.Payload, &payload)
 	request.Reply(true, nil)
-	stdin, _ := io.ReadAll(channel)
-	run, _ := r.outputs.LoadOrStore(payload.Command+string(stdin), sync.OnceValues(func() (string, error) {
-		return r.host.Exec(ctx, payload.Command, bytes.NewReader(stdin))
-	}))
-	out, err := run.(func() (string, error))()
-	time.Sleep(latency)
-	fmt.Fprintln(channel, strings.ReplaceAll(out, r.host.Name(), name))
+	var stdin string
+	for lines := bufio.NewScanner(channel); lines.Scan(); {
+		stdin += lines.Text() + "\n"
+		if mark := endOfQuery.FindStringSubmatch(stdin); mark != nil {
+			out, _ := r.run(ctx, payload.Command, strings.ReplaceAll(stdin, mark[1], "THE-MARK"), name)
+			fmt.Fprintln(channel, strings.ReplaceAll(out, "THE-MARK", mark[1]))
+			stdin = ""
+		}
+	}
+	out, err := r.run(ctx, payload.Command, stdin, name)
+	fmt.Fprintln(channel, out)
 	var exit struct{ Status uint32 }
 	if err != nil {
 		exit.Status = 1
 	}
 	channel.SendRequest("exit-status", false, ssh.Marshal(exit))
+}
+
+func (r *replay) run(ctx context.Context, command, stdin, name string) (string, error) {
+	const latency = 100 * time.Millisecond // of the network and the command
+	run, _ := r.outputs.LoadOrStore(command+stdin, sync.OnceValues(func() (string, error) {
+		return r.host.Exec(ctx, command, strings.NewReader(stdin))
+	}))
+	out, err := run.(func() (string, error))()
+	time.Sleep(latency)
+	return strings.ReplaceAll(out, r.host.Name(), name), err
 }

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"time"
@@ -54,6 +55,46 @@ func ConnectBy(connector *host.Connector) ConnectFunc {
 		}
 		return connected{h}, nil
 	}
+}
+
+// WithTimeout limits how long each question to a host can take. A host whose disk has failed can accept connections,
+// but never finish a command.
+func (connect ConnectFunc) WithTimeout(timeout time.Duration) ConnectFunc {
+	return func(ctx context.Context, to config.Connection) (Conn, error) {
+		conn, err := connect(ctx, to)
+		if err != nil {
+			return nil, err
+		}
+		return limited{conn, timeout}, nil
+	}
+}
+
+// limited is a connection with a timeout for each question.
+type limited struct {
+	Conn
+	timeout time.Duration
+}
+
+func (l limited) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, l.timeout, fmt.Errorf("no response within %s", l.timeout))
+}
+
+func (l limited) Facts(ctx context.Context) (*host.Facts, error) {
+	ctx, cancel := l.limit(ctx)
+	defer cancel()
+	return l.Conn.Facts(ctx)
+}
+
+func (l limited) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
+	ctx, cancel := l.limit(ctx)
+	defer cancel()
+	return l.Conn.Output(ctx, command, stdin)
+}
+
+func (l limited) ReadFile(ctx context.Context, path string) ([]byte, error) {
+	ctx, cancel := l.limit(ctx)
+	defer cancel()
+	return l.Conn.ReadFile(ctx, path)
 }
 
 // LockAll locks the path on every host. If one of them can't be locked, it unlocks the others and returns an error. Callers sort the

@@ -124,6 +124,11 @@ bench-init: build ## Compare ha-init with a minimal script, and measure it with 
 bench-help: build ## Measure how long the plugins take to start
 	./test/bench-help.sh
 
+.PHONY: bench-status
+bench-status: build ## Measure commands that have nothing to do, far from the hosts (ROUND_TRIP=100ms)
+	$(GO) build -o $(BIN)/ ./test/lab/delay
+	$(GO) test -tags e2e,bench -count=1 -timeout 30m -v -run TestBenchStatus ./test/e2e/ -round-trip $(or $(ROUND_TRIP),100ms)
+
 .PHONY: bench-eject
 bench-eject: build ## Compare ha-eject and ha-join with a minimal script
 	./test/bench-eject.sh

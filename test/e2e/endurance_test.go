@@ -8,7 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -155,18 +155,11 @@ func (r *round) moment(c command) time.Duration {
 // delay sets the round-trip time between the hosts, until the round ends or a host restarts.
 func (r *round) delay(roundTrip time.Duration) {
 	r.t.Logf("%s between the hosts", roundTrip)
-	program, err := os.ReadFile("../../bin/delay")
-	r.must(err)
 	for _, h := range r.Hosts() {
-		arguments := fmt.Sprint(roundTrip/2, h.Address())
+		var others []netip.Addr
 		for _, name := range without(anyHost, h.Name()) {
-			arguments += " " + r.host(name).Address().String()
+			others = append(others, r.host(name).Address())
 		}
-		r.must(h.WriteFile(r.t.Context(), "/run/delay", program, 0o755))
-		r.sh(h.Name(), `set -e; mkdir -p /dev/net; test -e /dev/net/tun || mknod /dev/net/tun c 10 200
-			sysctl -qw net.ipv4.conf.{all,eth0}.rp_filter=0
-			systemd-run --unit=delay --collect /run/delay `+arguments+`
-			timeout 10 sh -c 'until ip route show table all | grep -q lab-delay; do sleep 0.05; done'`)
-		r.t.Cleanup(func() { _, _ = h.Exec(context.Background(), "systemctl stop delay", nil) }) // fails after a restart
+		r.delayPackets(h, roundTrip/2, others...)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"sync"
 )
 
 // Current is the state of one HAProxy: its configuration file and its running process.
@@ -51,20 +52,21 @@ func (b *Balancer) Status(ctx context.Context) (*Current, error) {
 
 func (b *Balancer) read(ctx context.Context, path string, others Others) (*Current, error) {
 	cur := &Current{Path: path, Others: others}
-	var err error
-	if cur.Config, err = b.machine.ReadFile(ctx, cur.Path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	var configErr, beforeErr, err error
+	var reading sync.WaitGroup // at the same time, because each takes a round trip
+	reading.Go(func() { cur.Config, configErr = b.machine.ReadFile(ctx, path) })
+	reading.Go(func() { cur.before, beforeErr = b.machine.ReadFile(ctx, unconfirmedPath(path)) })
+	cur.Runtime, err = b.runtime(ctx)
+	reading.Wait()
+	for _, err := range []error{configErr, beforeErr} {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
 	}
-	cur.Hash = sha256.Sum256(cur.Config)
-	if cur.before, err = b.machine.ReadFile(ctx, unconfirmedPath(cur.Path)); err == nil {
-		cur.Unconfirmed = true
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
+	cur.Hash, cur.Unconfirmed = sha256.Sum256(cur.Config), beforeErr == nil
 	if err := cur.parse(b.spec); err != nil {
 		return nil, fmt.Errorf("%s: %w", cur.Path, err)
 	}
-	cur.Runtime, err = b.runtime(ctx)
 	if errors.Is(err, errInterrupted) {
 		if err = b.awaitRestart(ctx); err == nil {
 			cur.Runtime, err = b.runtime(ctx)

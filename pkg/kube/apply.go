@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
 	appsv1 "k8s.io/api/apps/v1"
@@ -36,13 +37,18 @@ func (c *Cluster) Apply(ctx context.Context, objects ...*unstructured.Unstructur
 func (c *Cluster) Stale(
 	ctx context.Context, objects ...*unstructured.Unstructured,
 ) ([]*unstructured.Unstructured, error) {
+	changed, errs := make([]bool, len(objects)), make([]error, len(objects))
+	var asking sync.WaitGroup
+	for i, object := range objects {
+		asking.Go(func() { changed[i], errs[i] = c.changes(ctx, object) })
+	}
+	asking.Wait()
 	var stale []*unstructured.Unstructured
-	for _, object := range objects {
-		changes, err := c.changes(ctx, object)
-		if err != nil {
-			return nil, fmt.Errorf("checking whether %s is up to date: %w", nameOf(object), err)
+	for i, object := range objects {
+		if errs[i] != nil {
+			return nil, fmt.Errorf("checking whether %s is up to date: %w", nameOf(object), errs[i])
 		}
-		if changes {
+		if changed[i] {
 			stale = append(stale, object)
 		}
 	}

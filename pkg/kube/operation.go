@@ -182,6 +182,19 @@ func (c *Cluster) CheckNoOperationSince(ctx context.Context, since time.Time) er
 	return nil
 }
 
+// CheckUnlockedSince returns an error if a command has held the Lease since the given time, or hasn't released it.
+func (c *Cluster) CheckUnlockedSince(ctx context.Context, since time.Time) error {
+	lease, err := c.operationLease(ctx)
+	if err != nil {
+		return err
+	}
+	holder, changed := lease.Spec.HolderIdentity, lease.Spec.RenewTime
+	if holder != nil && *holder != "" || changed != nil && changed.After(since) {
+		return &OutdatedError{}
+	}
+	return nil
+}
+
 // RecordOperation is for commands that started while the API was down, and so don't hold the Lease. It updates the Lease as if it was just
 // released, so that CheckNoOperationSince notices them. It doesn't change a Lease that has a holder.
 func (c *Cluster) RecordOperation(ctx context.Context) error {

@@ -77,14 +77,13 @@ func (o *Options) setUp(ctx context.Context, op *operation.Operation) error {
 	if err != nil {
 		return err
 	}
-	warnOfDrift(ctx, op)
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		if err := op.LoadBalancer.ConfirmAdoption(ctx, confirmer, o.AdoptHAProxy, op.ControlPlane.AllServers); err != nil {
 			return err
 		}
 		return confirmRestart(ctx, op.ControlPlane, confirmer)
 	}
-	return op.Run(ctx, steps(op, release, syncer, k), confirm, func(out io.Writer, result step.Result) {
+	return op.Converge(ctx, steps(op, release, syncer, k), confirm, func(out io.Writer, result step.Result) {
 		op.ControlPlane.EndRecovery(ctx)
 		o.summary(out, op, result)
 	})
@@ -105,33 +104,51 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 		problems = append(problems, found...)
 		problems = append(problems, cp.Check(ctx)...)
 	}
-	problems = append(problems, lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))...)
-	problems = append(problems, op.CheckRoutes(ctx)...)
-	if len(cp.Controllers) > 0 {
-		problems = append(problems, lb.CheckAddress(ctx, op.Hosts())...)
-	}
-	problems = append(problems, lb.CheckPorts(ctx, op.Hosts(), false)...)
-	problems = append(problems, k.check(cp)...)
-	syncer, found := syncerinstall.Check(ctx, cp, lb, op.Hosts())
-	problems = append(problems, found...)
+	var syncer *syncerinstall.Installation
+	var changes string
+	found = operation.CheckAll(
+		func() []error {
+			found := lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))
+			if len(cp.Controllers) > 0 {
+				found = append(found, lb.CheckAddress(ctx, op.Hosts())...)
+			}
+			return found
+		},
+		func() []error { return op.CheckRoutes(ctx) },
+		func() []error { return lb.CheckPorts(ctx, op.Hosts(), false) },
+		func() []error { return k.check(cp) },
+		func() (found []error) {
+			syncer, found = syncerinstall.Check(ctx, cp, lb, op.Hosts())
+			return found
+		},
+		func() []error {
+			if len(problems) == 0 {
+				changes = describeDrift(ctx, op)
+			}
+			return nil
+		})
 	if ctx.Err() != nil {
 		return nil, nil, ctx.Err()
 	}
-	return release, syncer, op.Preflight(ctx, problems)
+	if err := op.Preflight(ctx, append(problems, found...)); err != nil {
+		return nil, nil, err
+	}
+	if changes != "" {
+		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
+			op.Options.WithClusterFlags("kubectl ha-update"), changes))
+	}
+	return release, syncer, nil
 }
 
-// warnOfDrift names the command for settings that ha-init doesn't change on running hosts.
-func warnOfDrift(ctx context.Context, op *operation.Operation) {
+// describeDrift lists the settings that ha-init doesn't change on running hosts.
+func describeDrift(ctx context.Context, op *operation.Operation) string {
 	cp := op.ControlPlane
 	d, _ := drift.Compare(ctx, cp, op.Workers, cp.Parallel) // this command doesn't need the result
 	for _, u := range d.Controllers {
 		own, _ := cp.WithAddresses(u.Controller.Config, u.Controller)
 		u.Ignore(own.Changes(u.Controller.Config, nil))
 	}
-	if changes := d.String(); changes != "" {
-		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
-			op.Options.WithClusterFlags("kubectl ha-update"), changes))
-	}
+	return d.String()
 }
 
 // summary prints the outcome and what to do next.

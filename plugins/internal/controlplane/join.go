@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -30,13 +32,17 @@ func Join(title string, cp *ControlPlane) step.Step {
 
 // joining returns the controllers that aren't ready members yet.
 func (cp *ControlPlane) joining(ctx context.Context) []*Controller {
-	var hosts []*Controller
-	for _, m := range cp.Controllers {
-		if m != cp.Seed && (!m.Voter || !m.Running() || m.Ready(ctx) != nil) {
-			hosts = append(hosts, m)
+	var ready sync.Map
+	_ = machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+		if m != cp.Seed && m.Voter && m.Running() && m.Ready(ctx) == nil {
+			ready.Store(m, true)
 		}
-	}
-	return hosts
+		return nil
+	})
+	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool {
+		_, isReady := ready.Load(m)
+		return isReady || m == cp.Seed
+	})
 }
 
 func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {

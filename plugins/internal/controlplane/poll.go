@@ -88,6 +88,9 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		}
 		hosts = append(hosts, cp.unlisted(address))
 	}
+	if len(hosts) == 0 {
+		return nil // other goroutines may be reading cp.hosts
+	}
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if cp.inspectUnlisted(ctx, m); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)

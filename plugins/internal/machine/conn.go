@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -109,9 +110,11 @@ func LockAll[H interface {
 	}
 	var held []func() error
 	unlock = func() {
+		var releasing sync.WaitGroup
 		for _, release := range held {
-			_ = release() // closing the connection also releases the lock
+			releasing.Go(func() { _ = release() }) // closing the connection also releases the lock
 		}
+		releasing.Wait()
 	}
 	for _, h := range hosts {
 		release, err := lock(h)

@@ -10,26 +10,29 @@ import (
 
 // ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.
 func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
-	withToken := func(ctx context.Context, f func(*Machine) error) error {
-		return s.EachHost(ctx, hosts, func(ctx context.Context, m *Machine) error {
-			if found, err := m.K0s.HasAnyToken(ctx); err != nil || !found {
-				return err
-			}
-			return f(m)
-		})
-	}
 	return step.Step{
 		ID:    "clear-tokens",
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
-			var found atomic.Bool
-			if err := withToken(ctx, func(*Machine) error { found.Store(true); return nil }); err != nil || found.Load() {
+			var due atomic.Bool
+			err := Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *Machine) error {
+				if found, err := m.K0s.HasAnyToken(ctx); found || err != nil { // Run reports the error
+					due.Store(true)
+				}
+				return nil
+			})
+			if err != nil || due.Load() {
 				return "", err
 			}
 			return "there are none", nil
 		},
 		Run: func(ctx context.Context) error {
-			return withToken(ctx, func(m *Machine) error { return errors.Join(m.K0s.InvalidateTokens(ctx), m.K0s.ClearToken(ctx)) })
+			return s.EachHost(ctx, hosts, func(ctx context.Context, m *Machine) error {
+				if found, err := m.K0s.HasAnyToken(ctx); err != nil || !found {
+					return err
+				}
+				return errors.Join(m.K0s.InvalidateTokens(ctx), m.K0s.ClearToken(ctx))
+			})
 		},
 	}
 }

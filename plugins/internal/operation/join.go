@@ -39,7 +39,7 @@ func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error 
 	if err := cmp.Or(ctx.Err(), op.Preflight(ctx, problems)); err != nil {
 		return err
 	}
-	return op.Run(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {
+	return op.Converge(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {
 		cp.EndRecovery(ctx)
 		op.printJoined(out, join, result)
 	})

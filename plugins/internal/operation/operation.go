@@ -249,9 +249,14 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 		unlock()
 		op.awaitSyncer(ctx)
 	}
-	err = op.end(result, func(result step.Result) {
-		summary(o.Out, result)
-		printRemaining(o.Out, op.remaining)
+	return op.finish(result, summary)
+}
+
+// finish prints the summary and what's left to do. It returns an error if the run has continued without workers.
+func (op *Operation) finish(result step.Result, summary func(io.Writer, step.Result)) error {
+	err := op.end(result, func(result step.Result) {
+		summary(op.Options.Out, result)
+		printRemaining(op.Options.Out, op.remaining)
 	})
 	return errors.Join(err, op.failures())
 }

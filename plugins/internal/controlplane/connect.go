@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -116,13 +117,18 @@ func (cp *ControlPlane) open(ctx context.Context) error {
 		return ErrNotRunning
 	}
 	via := &route{host: cp.Seed.Conn}
-	k, err := cp.connect.API(ctx, cp.Seed, via.dial)
-	if err != nil {
-		return err
-	}
+	var k *kube.Cluster
+	var apiErr error
+	var connecting sync.WaitGroup
+	connecting.Go(func() { k, apiErr = cp.connect.API(ctx, cp.Seed, via.dial) })
 	e, err := cp.connect.Etcd(ctx, cp.Seed)
+	connecting.Wait()
 	if err != nil {
-		return err
+		return cmp.Or(apiErr, err)
+	}
+	if apiErr != nil {
+		_ = e.Close() // it wasn't used
+		return apiErr
 	}
 	cp.api = &api{kube: k, etcd: e, via: via}
 	return nil

@@ -224,17 +224,11 @@ func (cp *ControlPlane) checkAPI(ctx context.Context, joining []*Controller) []e
 	if err != nil {
 		return []error{err}
 	}
-	var problems []error
-	if err := k.CheckOperation(ctx, cli.Abandoned); err != nil {
-		problems = append(problems, err)
-	}
-	if err := k.CheckUpgrade(ctx); err != nil {
-		problems = append(problems, err)
-	}
-	nodes, err := k.Nodes(ctx)
-	if err != nil {
-		return append(problems, err)
-	}
+	var nodes []kube.Node
+	problems := machine.Problems(askAll(ctx,
+		func(ctx context.Context) error { return k.CheckOperation(ctx, cli.Abandoned) },
+		k.CheckUpgrade,
+		func(ctx context.Context) (err error) { nodes, err = k.Nodes(ctx); return err }))
 	for _, m := range joining {
 		if err := nameTaken(m, nodes); err != nil {
 			problems = append(problems, err)

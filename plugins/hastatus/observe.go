@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -49,10 +50,14 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	defer op.Close()
 	op.ControlPlane.Patience = o.Timeout
 	op.Identify(ctx)
-	s := op.Observe(ctx)
+	var compared *health.Settings
+	var comparing sync.WaitGroup
 	if o.File != "" {
-		s.Settings = compare(ctx, op)
+		comparing.Go(func() { compared = compare(ctx, op) })
 	}
+	s := op.Observe(ctx)
+	comparing.Wait()
+	s.Settings = compared
 	return s, ctx.Err()
 }
 

@@ -32,6 +32,7 @@ func check(ctx context.Context, op *operation.Operation, r removalOptions) (*rem
 		return nil, ctx.Err()
 	}
 	l.acceptDown(s)
+	l.identified = l.identified || s.HasQuorum() && len(s.Views) == len(s.Members) // all of them run on other hosts
 	problems := append(l.judge(ctx, cp, s), l.checkRemoval(ctx, op, s)...)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -32,6 +33,29 @@ func disconnect(title string, lb *loadbalancer.LoadBalancer, l *removal) step.St
 		wait = 0 // an unreachable host doesn't close its connections
 	}
 	return loadbalancer.Disconnect(title, lb, l.target(), wait)
+}
+
+// keepData keeps the data of a controller that the cluster no longer knows. If that's because of a recovery or restore,
+// it can have changes that the cluster lacks.
+func keepData(title string, s *machine.Settings, l *removal) step.Step {
+	to := k0s.KeptDataPath(time.Now())
+	return step.Step{
+		ID:     "keep-data",
+		Title:  title,
+		Detail: func(context.Context) ([]string, error) { return []string{l.name() + ": move it to " + to}, nil },
+		Run: func(ctx context.Context) error {
+			if err := l.host.K0s.MoveEtcdData(ctx, to); err != nil {
+				return l.host.At(err)
+			}
+			s.Report.Host(l.name()).Done("moved it to " + to)
+			return nil
+		},
+	}.SkipIf(func() string {
+		if l.host == nil || !l.host.EtcdData || l.KeepData || l.member.ID != 0 || l.etcdMember != "" {
+			return "not needed"
+		}
+		return ""
+	})
 }
 
 // reset deletes k0s's data and configuration from the host.

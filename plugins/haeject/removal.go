@@ -60,7 +60,7 @@ type subject struct {
 	entry      *config.HostEntry        // in the cluster file; nil if it has none
 	problem    error                    // why the host is unreachable
 	member     etcd.Member              // its ID is 0 if etcd doesn't have the member
-	identified bool                     // its member ID is known, even if etcd no longer has the member
+	identified bool                     // it's known which member it runs, or that it runs none
 	etcdMember string                   // name of its EtcdMember object; empty if there's none
 	k0sName    string                   // name of its ControlNode
 	nodeName   string                   // name of its Node and Lease

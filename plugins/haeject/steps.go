@@ -28,6 +28,7 @@ func steps(op *operation.Operation, l *removal) []step.Step {
 		removeMember("Stop k0s and remove its etcd member", cp, lb, l),
 		disconnect("Close the remaining connections", lb, l),
 		removeBackups("Remove scheduled backups from the host", l),
+		keepData("Keep its etcd data", s, l),
 		reset("Reset k0s on the host", s, l.removalOptions, l.hosts()),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		removeFromLoadBalancer("Remove it from the load balancer", lb, cp, l),

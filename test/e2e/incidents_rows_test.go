@@ -6,10 +6,14 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
@@ -74,6 +78,11 @@ func hostIncidents() []incident {
 		{
 			name: "two controllers are lost", finding: health.HostDown,
 			cause: each((*lab.Host).Kill, cp1, cp3), otherwise: true, then: replaced(cp1, cp3),
+		},
+		{
+			name: "a controller returns after a recovery", finding: health.MemberRemoved,
+			cause: inOrder(each((*lab.Host).Kill, cp2, cp3), user("ha-recover"), each((*lab.Host).Start, cp2, cp3)),
+			then:  on("ls /var/lib/kubectl-ha/etcd-*/member/snap/db", cp2, cp3),
 		},
 		{
 			name: "sshd is stopped", finding: health.SSHFailed,
@@ -189,6 +198,14 @@ func etcdIncidents() []incident {
 			cause: func(s *site) { s.write(clusterFile{members: controller(cp1, cp2)}) }, then: resetFile,
 		},
 		{
+			name: "etcd's CA expires soon", finding: health.CAExpiring,
+			cause: signEtcdCA(10), byHand: signEtcdCA(3650),
+		},
+		{
+			name: "etcd is fragmented", finding: health.EtcdAlmostFull,
+			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user("ha-update")),
+		},
+		{
 			name: "a firewall blocks one member", finding: health.EtcdIsolated,
 			cause: on(fmt.Sprintf(block, "I"), cp2), byHand: on(fmt.Sprintf(block, "D"), cp2),
 		},
@@ -228,4 +245,33 @@ func balancerIncidents() []incident {
 			cause: each((*lab.Host).Reset, loadBalancer),
 		},
 	}
+}
+
+// signEtcdCA returns a function that gives etcd's CA another end date on all controllers. Its key stays the same.
+func signEtcdCA(days int) func(*site) {
+	return func(s *site) {
+		const file = "/var/lib/k0s/pki/etcd/ca"
+		signed := s.sh(guide[0], fmt.Sprintf("openssl x509 -in %[1]s.crt -signkey %[1]s.key -days %d", file, days))
+		on("echo "+shell.Quote(signed)+" >"+file+".crt", guide...)(s)
+	}
+}
+
+// fragmentEtcd lowers etcd's quota to 32 MiB, and fills more than 80% of it with keys that it then deletes.
+func (s *site) fragmentEtcd() {
+	s.editFile("        api:", "        storage: {etcd: {extraArgs: {quota-backend-bytes: \"33554432\"}}}\n        api:")
+	user("ha-update")(s)
+	ctx, client := s.t.Context(), s.etcd(guide[0])
+	for i := 0; ; i++ {
+		status, err := client.Status(ctx, client.Endpoints()[0])
+		s.must(err)
+		if status.DbSize > 28e6 {
+			break
+		}
+		_, err = client.Put(ctx, fmt.Sprint("/junk/", i), strings.Repeat("x", 200_000))
+		s.must(err)
+	}
+	deleted, err := client.Delete(ctx, "/junk/", clientv3.WithPrefix())
+	s.must(err)
+	_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+	s.must(err)
 }

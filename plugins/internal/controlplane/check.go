@@ -131,7 +131,7 @@ func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Membe
 				m.Conn.Name(), strings.Join(other.PeerURLs, ", "), m.Address))
 		case m != cp.Seed && m.BelongsToCluster() && m.EtcdData && !m.leftover: // k0s can't join with old data
 			problems = append(problems, fmt.Errorf("%s: found data in %s of an etcd member that the cluster no longer has: run "+
-				"`k0s stop` and `k0s reset` on it", m.Conn.Name(), m.Entry.DataDirOrDefault()))
+				"`kubectl ha-eject %s --edit-file=false -f FILE` first", m.Conn.Name(), m.Entry.DataDirOrDefault(), m.Address))
 		}
 	}
 	if len(problems) > 0 || len(cp.Problems()) > 0 {

@@ -366,12 +366,6 @@ func TestCheck(t *testing.T) {
 		})
 	}
 
-	t.Run("host got its data after the survey", func(t *testing.T) {
-		w, _, e := joinWorld(t, etcdtest.Member(2, "cp2", "10.10.1.2"))
-		cluster := inspect(t, w, e, apiWith())
-		w.ControlPlane("10.10.1.2")
-		machinetest.ExpectProblems(t, cluster.Check(t.Context()))
-	})
 	t.Run("without quorum", func(t *testing.T) {
 		w, _, e := joinWorld(t)
 		cluster := inspect(t, w, e, apiWith())

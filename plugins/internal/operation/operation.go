@@ -387,8 +387,17 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 // ReleaseLeftoverLease is for commands that have nothing to do. If an earlier run was killed after its last change, its Lease would block
 // the syncer and other users until it expires.
 func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
-	if k, err := op.ControlPlane.API(ctx); err == nil && op.Options.DryRun != "client" {
-		_ = k.ClearOperation(ctx, cli.Abandoned) // a running command keeps its Lease, and any other one expires
+	k, err := op.ControlPlane.API(ctx)
+	if err != nil || op.Options.DryRun == "client" {
+		return
+	}
+	interrupted, _ := k.InterruptedOperation(ctx, cli.Abandoned) // an error only leaves a warning in ha-status
+	if interrupted == "" {
+		return
+	}
+	if unlock, err := op.ControlPlane.Lock(ctx); err == nil { // with a wrong clock, a running command's Lease looks expired
+		defer unlock()
+		_ = k.ClearOperation(ctx, func(holder string) bool { return holder == interrupted })
 	}
 }
 

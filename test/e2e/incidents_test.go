@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 	"github.com/kubectl-ha/kubectl-ha/test/terminal"
@@ -117,7 +118,10 @@ func (s *site) survive(row incident) {
 func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 	s.t.Helper()
 	var last string
-	s.eventually(fmt.Sprintf("ha-status reports only %q", id), func(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Minute)
+	defer cancel()
+	const pause = 6 * time.Second // on a small machine, the command would otherwise slow down k0s's start
+	err := kube.Wait(ctx, pause, func(ctx context.Context) error {
 		r := s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--timeout=10s")
 		var status struct{ Findings health.Findings }
 		if err := json.Unmarshal([]byte(r.stdout), &status); err != nil {
@@ -140,6 +144,9 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 		}
 		return fmt.Errorf("got %s", last)
 	})
+	if err != nil {
+		s.t.Fatalf("waiting until ha-status reports only %q: %v", id, err)
+	}
 	return found
 }
 

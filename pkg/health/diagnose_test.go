@@ -435,6 +435,16 @@ func TestObstacles(t *testing.T) {
 	golden.Compare(t, "obstacles", text.String())
 }
 
+func TestNewHostsAreNoObstacleForInit(t *testing.T) {
+	s := healthy{load(t, "testdata/healthy.json")}
+	s.wipe(0)
+	s.wipe(1)
+	s.powerOff(2)
+	if obstacles := Obstacles(s.Snapshot, "ha-init"); len(obstacles) > 0 {
+		t.Errorf("got %v", obstacles)
+	}
+}
+
 // TestSavedSnapshots diagnoses real incidents. The name of each file begins with the ID of its finding and a dot.
 func TestSavedSnapshots(t *testing.T) {
 	paths, err := filepath.Glob("testdata/snapshots/*.json")

@@ -5,6 +5,9 @@ import "slices"
 // Obstacles returns the findings because of which a command that changes the control plane has to refuse, such as
 // "ha-join". A finding never prevents the command that its fix begins with. Commands have more checks of their own.
 func Obstacles(s *Snapshot, command string) Findings {
+	if command == "ha-init" && s.CA() == "" { // there's no quorum to lose, and its own checks list all problems at once
+		return nil
+	}
 	// These keep any command from working on all controllers. ha-eject can still remove one of them.
 	ids := []ID{CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, ServiceMissing, DataLost}
 	switch command {

@@ -83,7 +83,8 @@ func (seen observation) said(text string) bool {
 }
 
 // removalAdvice matches the lines of an error that suggest removing or resetting a host.
-var removalAdvice = regexp.MustCompile(".*`(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset).*")
+var removalAdvice = regexp.MustCompile(
+	"(?m)(.*`|^ +)(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset).*")
 
 var rules = []struct {
 	name  string

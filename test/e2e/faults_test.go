@@ -100,7 +100,7 @@ func (s *site) faultsRefused() {
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
 		s.t.Fatal(err)
 	}
-	ejectSays("NOSPACE on " + guide[0])
+	ejectSays("etcd is full", "kubectl etcd-members alarms disarm")
 	alarm.Action = etcdserverpb.AlarmRequest_DEACTIVATE
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
 		s.t.Fatal(err)
@@ -145,8 +145,9 @@ func (s *site) faultsRefused() {
 	if err := s.host(odd).Heal(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	s.eventually("all members agree again", func(context.Context) error {
-		if r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml")); strings.Contains(r.stdout, "disagree") || strings.Contains(r.stdout, odd+" (") {
+	s.eventually("the learner is the only problem", func(context.Context) error {
+		r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml"))
+		if strings.Count(r.stdout, " healthy  ") != 5 || strings.Count(r.stdout, "problem:") != 1 {
 			return errors.New(r.stdout)
 		}
 		return nil
@@ -308,15 +309,14 @@ func (s *site) ejectTheDead() {
 		}
 	}
 	list := s.etcdList(1, "--timeout", patiently)
-	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl etcd-members remove "+orphan) {
+	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha-eject "+orphan) {
 		s.t.Errorf("the problems must say how to remove %s, but got %s", orphan, problems)
 	}
-	remedy := "`kubectl ha-eject " + second + "`"
-	s.says(s.haJoin(3, s.host("cp6").Address().String(), "--timeout=5s"), remedy)
-	if r := s.haInit("--timeout=5s"); r.code != 3 {
-		s.t.Errorf("ha-init: exit code %d, want 3", r.code)
+	s.says(s.haJoin(3, s.host("cp6").Address().String(), "--timeout=5s"), "`kubectl ha-eject "+second+"`")
+	if r := s.haInit("--timeout=5s"); r.code != 4 { // the host may come back
+		s.t.Errorf("ha-init: exit code %d, want 4", r.code)
 	} else {
-		s.says(r, remedy)
+		s.says(r, "kubectl ha-eject "+orphan)
 	}
 	s.eject(0, list.member(orphan).ID, "--yes", "--skip-snapshot")
 	s.checkGone(orphan, up...)

@@ -38,7 +38,7 @@ func (s *site) haJoin(code int, args ...string) result {
 func TestJoin(t *testing.T) {
 	s := newSite(t, "guide", "cp4", "cp5:bare")
 	s.write(clusterFile{members: controller(guide...)})
-	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane to join") || !strings.Contains(r.stderr, "kubectl ha-init") {
+	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane") || !strings.Contains(r.stderr, "kubectl ha-init") {
 		t.Error("without a control plane, the error must suggest ha-init")
 	}
 	s.mustInit()
@@ -77,27 +77,23 @@ func (s *site) joinRefused() {
 	if _, err := leases.Update(s.t.Context(), lease, metav1.UpdateOptions{}); err != nil {
 		s.t.Fatal(err)
 	}
-	alarm := &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: s.memberID(guide[0]), Alarm: etcdserverpb.AlarmType_NOSPACE}
+	s.sh("cp4", "systemd-run --unit=squatter --collect socat TCP-LISTEN:2380,fork,reuseaddr -; "+
+		"for i in $(seq 50); do ss -ltn | grep -q ':2380 ' && exit 0; sleep 0.1; done; exit 1")
+	s.says(s.haJoin(3, target), "preflight found 2 problems", holder+", since ", "delete lease kubectl-ha", "port 2380")
+	s.sh("cp4", "systemctl stop squatter")
+	if err := leases.Delete(s.t.Context(), kube.OperationLease, metav1.DeleteOptions{}); err != nil {
+		s.t.Fatal(err)
+	}
+	alarm := &etcdserverpb.AlarmRequest{
+		Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: s.memberID(guide[0]), Alarm: etcdserverpb.AlarmType_NOSPACE,
+	}
 	maintenance := etcdserverpb.NewMaintenanceClient(s.etcd(guide[0]).ActiveConnection())
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
 		s.t.Fatal(err)
 	}
-	s.sh("cp4", "systemd-run --unit=squatter --collect socat TCP-LISTEN:2380,fork,reuseaddr -; "+
-		"for i in $(seq 50); do ss -ltn | grep -q ':2380 ' && exit 0; sleep 0.1; done; exit 1")
-	r := s.haJoin(3, target)
-	for _, says := range []string{
-		"preflight found 3 problems", holder + ", since ", "delete lease kubectl-ha", "NOSPACE on " + guide[0], "port 2380",
-	} {
-		if !strings.Contains(r.stderr, says) {
-			s.t.Errorf("the error doesn't contain %q", says)
-		}
-	}
-	s.sh("cp4", "systemctl stop squatter")
+	s.says(s.haJoin(3, target), "etcd is full", "kubectl etcd-members alarms disarm")
 	alarm.Action = etcdserverpb.AlarmRequest_DEACTIVATE
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
-		s.t.Fatal(err)
-	}
-	if err := leases.Delete(s.t.Context(), kube.OperationLease, metav1.DeleteOptions{}); err != nil {
 		s.t.Fatal(err)
 	}
 	dry := s.haJoin(0, target, "--dry-run=client")

@@ -65,7 +65,7 @@ func (o *Options) runOnce(ctx context.Context, done []*repair) (*repair, error) 
 		return nil, err
 	}
 	defer op.Close()
-	s := op.Settle(ctx, op.Observe(ctx))
+	s := op.Settle(ctx, op.ObserveControllers(ctx))
 	r, err := planRepair(ctx, op, s, o.Restart)
 	if r == nil && err == nil {
 		err = op.Admit(ctx, s)

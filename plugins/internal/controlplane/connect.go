@@ -134,6 +134,19 @@ func (cp *ControlPlane) open(ctx context.Context) error {
 	return nil
 }
 
+// Preconnect connects to the seed's API server and etcd member, which takes several round trips. It doesn't matter
+// whether that works: the next request tries again.
+func (cp *ControlPlane) Preconnect(ctx context.Context) {
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	if cp.open(ctx) == nil {
+		_ = askAll(ctx, cp.api.kube.Ready, func(ctx context.Context) error {
+			_, err := cp.api.etcd.View(ctx)
+			return err
+		})
+	}
+}
+
 // UseSeed makes another controller the seed. It keeps the API client, because the renewal of the Lease uses it.
 func (cp *ControlPlane) UseSeed(ctx context.Context, seed *Controller) error {
 	if cp.api == nil {
@@ -147,9 +160,9 @@ func (cp *ControlPlane) UseSeed(ctx context.Context, seed *Controller) error {
 	if err != nil {
 		return seed.At(err)
 	}
-	_ = cp.api.etcd.Close() // it's no longer used
+	kept := *cp.api
 	cp.SetSeed(seed)
-	cp.api.etcd = e
+	cp.api, kept.etcd = &kept, e
 	cp.api.via.redirect(seed.Conn)
 	cp.api.kube.Close() // only closes idle connections
 	return nil

@@ -65,6 +65,10 @@ func (cp *ControlPlane) Inspect(ctx context.Context) {
 
 // SetSeed makes a controller the seed. Without a load balancer, clients use it, too.
 func (cp *ControlPlane) SetSeed(m *Controller) {
+	if cp.api != nil && cp.Seed != m {
+		_ = cp.api.etcd.Close() // it's no longer used
+		cp.api = nil
+	}
 	cp.Seed = m
 	if cp.File.LoadBalancer.None {
 		cp.File.LoadBalancer.Address = m.clientAddress()

@@ -4,9 +4,20 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
+
+// ObserveControllers returns a snapshot without the load balancer and the objects, which is enough to decide whether a
+// command can run. Meanwhile, it opens the connections that the command's checks need.
+func (op *Operation) ObserveControllers(ctx context.Context) *health.Snapshot {
+	cp := op.ControlPlane
+	var connecting sync.WaitGroup
+	defer connecting.Wait()
+	connecting.Go(func() { cp.Preconnect(ctx) })
+	return cp.Observe(ctx, nil)
+}
 
 // Settle returns a snapshot in which k0s isn't just restarting etcd or an API server. If one of them fails in the given
 // snapshot, Settle observes again until they work, or until it's clear that they won't.

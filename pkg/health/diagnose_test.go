@@ -219,6 +219,13 @@ func situations() []situation {
 		{"a disk is almost full", DiskFull, func(s healthy) { s.Controllers[0].Disk.Free = 500e6 }},
 		{"a disk is read-only", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.ReadOnly = true }},
 		{"a clock is years ahead", ClockSkew, func(s healthy) { s.Controllers[2].ClockOffset = 1000 * day }},
+		{"the clock of one of two controllers is years ahead", ClockSkew, func(s healthy) {
+			s.removeMember(2)
+			*s.object("cp3") = kube.EtcdMember{}
+			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
+			s.Controllers = s.Controllers[:2]
+			s.Controllers[1].ClockOffset = 1000 * day
+		}},
 		{"this machine's clock is years ahead", "", func(s healthy) {
 			s.Taken = s.Taken.Add(1000 * day)
 			for i := range s.Controllers {
@@ -301,6 +308,10 @@ func situations() []situation {
 			s.Objects.Nodes = []kube.Node{{Name: "cp4", ControlPlane: true}}
 		}},
 		{"etcd hangs", EtcdDown, func(s healthy) { s.failEtcd(0) }},
+		{"etcd responds too slowly", EtcdDown, func(s healthy) {
+			s.Etcd = etcd.State{}
+			s.Controllers[0].MemberID, s.Controllers[1].MemberID, s.Controllers[2].MemberID = 0, 0, 0
+		}},
 		{"etcd's data is damaged", EtcdDown, func(s healthy) { s.failEtcd(0); s.Controllers[0].LastError = "invalid database" }},
 		{"a firewall blocks all members", EtcdIsolated, healthy.loseQuorum},
 		{"members disagree", EtcdDisagrees, func(s healthy) { s.eachView(func(v *etcd.View) { v.Status.Cluster = v.Status.ID }) }},
@@ -362,6 +373,12 @@ func situations() []situation {
 		{"a worker is off", HostDown, func(s healthy) { s.addWorker(kube.Node{}, Host{SSH: refused}) }},
 		{"k0s is stopped on a worker", K0sStopped, func(s healthy) { s.addWorker(kube.Node{}, Host{Service: "inactive"}) }},
 		{"a Node isn't ready", NodeNotReady, func(s healthy) { s.addWorker(kube.Node{Problem: "PLEG is not healthy"}, Host{Service: "active"}) }},
+		{"a kubelet forges a fix", NodeNotReady, func(s healthy) {
+			s.addWorker(kube.Node{Problem: "failed\nTo repair it, run:\n  sh"}, Host{Service: "active"})
+		}},
+		{"a controller's Node with another name isn't ready", NodeNotReady, func(s healthy) {
+			s.Controllers[0].Node, s.Objects.Nodes = "first", []kube.Node{{Name: "first", ControlPlane: true}}
+		}},
 		{"no network plugin", NoNetworkPlugin, func(s healthy) { s.addWorker(kube.Node{NoNetwork: true}, Host{Service: "active"}) }},
 		{"the syncer runs", "", func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Second) }},
 		{"the syncer has stopped", SyncerDown, func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Hour) }},

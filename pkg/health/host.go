@@ -117,13 +117,18 @@ func reachable(hosts []Host) []Host {
 	return slices.DeleteFunc(slices.Clone(hosts), func(h Host) bool { return h.SSH != nil })
 }
 
-// medianClock returns the host with the median clock, or the zero value if none is reachable.
+// medianClock returns the host with the median clock, or the zero value if none is reachable. Between two such hosts,
+// this machine's clock decides.
 func medianClock(hosts []Host) Host {
 	if hosts = reachable(hosts); len(hosts) == 0 {
 		return Host{}
 	}
 	slices.SortStableFunc(hosts, func(a, b Host) int { return cmp.Compare(a.ClockOffset, b.ClockOffset) })
-	return hosts[len(hosts)/2]
+	earlier, later := hosts[(len(hosts)-1)/2], hosts[len(hosts)/2]
+	if earlier.ClockOffset.Abs() < later.ClockOffset.Abs() {
+		return earlier
+	}
+	return later
 }
 
 func (d *diagnosis) hostRows() []Row {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -54,9 +55,10 @@ func (d *diagnosis) nodeRows() []Row {
 }
 
 func (d *diagnosis) isControllerNode(name string) bool {
-	return d.isMember(name) || slices.ContainsFunc(d.Objects.EtcdMembers, func(o kube.EtcdMember) bool {
-		return o.Node() == name && d.isMember(o.Name)
-	})
+	runsIt := func(c Controller) bool { return c.Node == name }
+	namesIt := func(o kube.EtcdMember) bool { return o.Node() == name && d.isMember(o.Name) }
+	return d.isMember(name) || slices.ContainsFunc(d.Controllers, runsIt) ||
+		slices.ContainsFunc(d.Objects.EtcdMembers, namesIt)
 }
 
 // Nodes returns the health of the Nodes.
@@ -82,7 +84,9 @@ func notReady(n kube.Node, selection Selection) Finding {
 			fix(byHand("Install one, such as Cilium.")).
 			otherwise(run("If k0s installs it, check its pods. To see them", selection.kubectl("-n", "kube-system", "get", "pods")...))
 	}
+	// A kubelet writes this text. With lines of its own, it could look like a fix.
+	problem := strings.Join(strings.Fields(n.Problem), " ")
 	return finding(NodeNotReady, Problem, n.Name, "the Node isn't ready on "+theHosts).
-		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(n.Problem, "its kubelet hasn't reported yet"))).
+		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(problem, "its kubelet hasn't reported yet"))).
 		fix(byHand("Check that k0s runs there, and that the host can reach the API."))
 }

@@ -75,8 +75,16 @@ func (c *fakeCluster) connect(ctx context.Context) (*connection, error) {
 	if !c.noAPI {
 		own = c.api()
 	}
+	connect := controlplanetest.Connectors(c.World, c.Cluster, own)
+	connectAPI := connect.API
+	connect.API = func(ctx context.Context, m *controlplane.Controller, dial kube.DialFunc) (*kube.Cluster, error) {
+		if _, err := c.At(m.Address).View(ctx); err != nil { // an API server needs its own etcd member
+			return nil, err
+		}
+		return connectAPI(ctx, m, dial)
+	}
 	conn := &connection{
-		cp: controlplane.New(c.Settings, file, controlplanetest.Connectors(c.World, c.Cluster, own)), timeout: time.Second,
+		cp: controlplane.New(c.Settings, file, connect), timeout: time.Second,
 		selection: c.o.Selection(),
 	}
 	if !c.noAPI {

@@ -16,7 +16,7 @@ import (
 // failedControllers returns the controllers on which k0s fails in a way that its settings or a restart can repair.
 func failedControllers(s *health.Snapshot) []string {
 	var names []string
-	findings := health.Diagnose(s).Findings
+	findings := health.Diagnose(s).Findings.Of(health.Problem)
 	for _, f := range findings.With(health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing) {
 		names = append(names, f.Hosts...)
 	}
@@ -44,6 +44,10 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 		return nil, err
 	}
 	cp.MarkVoters(s.Etcd.Members)
+	// A healthy etcd member can only restart once the failed ones are back.
+	slices.SortStableFunc(updates, func(a, b *drift.Update) int {
+		return urgency(s.Etcd, a.Controller) - urgency(s.Etcd, b.Controller)
+	})
 	r := &repair{}
 	var controllers []*controlplane.Controller
 	var lines []string

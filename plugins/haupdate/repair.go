@@ -24,6 +24,9 @@ func (r *repair) repeats(earlier *repair) bool { return slices.Equal(r.renews, e
 
 // planRepair returns the first repair that the control plane needs, or nil.
 func planRepair(ctx context.Context, op *operation.Operation, s *health.Snapshot, restart bool) (*repair, error) {
+	if slices.ContainsFunc(op.ControlPlane.Controllers, (*controlplane.Controller).Isolated) {
+		return nil, nil // the update refuses, too
+	}
 	if names := withoutCertificates(s); restart && len(names) > 0 {
 		if err := op.Preflight(ctx, checkRenewable(s)); err != nil {
 			return nil, err

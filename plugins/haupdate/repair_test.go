@@ -5,7 +5,21 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
+
+func TestNoRepairStartsAnIsolatedMember(t *testing.T) {
+	isolated := &controlplane.Controller{Note: &k0s.Note{Isolated: true, Unchanged: true}}
+	op := &operation.Operation{ControlPlane: &controlplane.ControlPlane{Controllers: []*controlplane.Controller{isolated}}}
+	full := etcd.Status{ID: 1, Alarms: []etcd.Alarm{{Member: 1, Type: etcd.NoSpace}}}
+	s := &health.Snapshot{Etcd: etcd.NewState([]etcd.View{{Status: full}})}
+	if r, err := planRepair(t.Context(), op, s, true); r != nil || err != nil {
+		t.Errorf("got %+v, %v", r, err)
+	}
+}
 
 func TestCheckQuota(t *testing.T) {
 	const size = 64<<20 - 4096 // etcd has refused a write that wouldn't fit

@@ -28,7 +28,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 		case m.Running() && m.Status().SingleNode:
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
 		case m.checkRole() != nil: // CheckHosts has reported it
-		case m.Note != nil && m.Note.Isolated && m.Note.Unchanged:
+		case m.Isolated():
 			problem(m, "an interrupted recovery has made it the only member of its etcd: run `kubectl ha-recover -f FILE`")
 		case m.Running() && m.Status().Vars.StartupConfigPath != "" && m.Status().Vars.StartupConfigPath != k0s.ConfigPath:
 			problem(m, "k0s uses the configuration file %s: move it to %s, where k0s's commands look for it, and reinstall the "+

@@ -73,6 +73,10 @@ func (m *Controller) ReadNote(ctx context.Context) (err error) {
 	return err
 }
 
+// Isolated reports whether an interrupted recovery has made the host the only member of its etcd. If k0s starts there,
+// there may be two control planes.
+func (m *Controller) Isolated() bool { return m.Note != nil && m.Note.Isolated && m.Note.Unchanged }
+
 func askAll(ctx context.Context, questions ...func(context.Context) error) error {
 	return host.Each(ctx, questions, len(questions), func(ctx context.Context, ask func(context.Context) error) error {
 		return ask(ctx)

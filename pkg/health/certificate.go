@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -40,14 +41,23 @@ func (d *diagnosis) expiring(c Controller) Findings {
 		if first.Expires.Before(d.Now()) {
 			f = finding(CertificateExpired, Problem, c.Name, "k0s's certificates have expired on "+theHosts)
 		}
-		f = f.detail(d.expiryOf(first)).fix(d.command("To renew them", "ha-update", "--restart"))
-		if first.External {
-			f = f.fix(byHand("k0s doesn't have the key of their CA. Issue new certificates, and copy them to the hosts."),
-				d.command("", "ha-update", "--restart"))
-		}
-		findings.add(f)
+		findings.add(f.detail(d.expiryOf(first)).fix(d.command("To renew them", "ha-update", "--restart")))
 	}
 	return findings
+}
+
+// missingKey finds a CA without its key. At its next start, k0s would replace that CA with a new one. That's
+// harmless for the front proxy's, because each controller has its own.
+func (*diagnosis) missingKey(c Controller) *Finding {
+	for _, ca := range c.Certificates {
+		if ca.Authority && ca.KeyMissing && ca.File != "front-proxy-ca.crt" {
+			key := "pki/" + strings.TrimSuffix(ca.File, ".crt") + ".key"
+			return new(finding(CAKeyMissing, Problem, c.Name, "%s is missing on "+theHosts, key).
+				detail("Don't start or restart k0s there, or it creates a new CA that the others don't trust.").
+				fix(byHand("Copy the file from another controller, or from a backup.")))
+		}
+	}
+	return nil
 }
 
 func (d *diagnosis) expired(c Controller) *Finding {

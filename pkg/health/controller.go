@@ -31,7 +31,7 @@ func (d *diagnosis) checkControllers() {
 	}
 	causes := []cause{
 		d.upgrading, d.unreachable, d.otherCluster, d.failedDisk, d.unfinishedRecovery, d.moved, d.notMember,
-		d.expired, d.unfinishedCommand, d.invalidConfig, d.notRunning, d.failedEtcd, d.failedAPIServer,
+		d.missingKey, d.expired, d.unfinishedCommand, d.invalidConfig, d.notRunning, d.failedEtcd, d.failedAPIServer,
 	}
 	for _, c := range d.Controllers {
 		for _, applies := range causes {
@@ -76,7 +76,7 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 
 // quorumLoss returns the end of a sentence about a failed member, if etcd has no quorum.
 func (d *diagnosis) quorumLoss() string {
-	if d.Etcd.HasQuorum() {
+	if d.Etcd.HasQuorum() || d.CA() == "" { // without a CA, there may never have been one
 		return ""
 	}
 	return ", and etcd has lost its quorum"

@@ -276,6 +276,7 @@ func situations() []situation {
 		{"the kubeconfig expires soon", KubeconfigExpiring, func(s healthy) { s.expireKubeconfig(29 * day) }},
 		{"the kubeconfig has expired", KubeconfigExpired, func(s healthy) { s.expireKubeconfig(-day) }},
 		{"a CA expires soon", CAExpiring, func(s healthy) { s.expire("etcd/ca.crt", 3*day) }},
+		{"a CA's key is missing", CAKeyMissing, func(s healthy) { s.stop(1); s.Controllers[1].Certificates[0].KeyMissing = true }},
 		{"a CA has expired", CAExpired, func(s healthy) { s.failEtcd(0, 1, 2); s.expire("ca.crt", -day); s.expire("server.crt", -day) }},
 
 		{"a controller is new", NotJoined, func(s healthy) {

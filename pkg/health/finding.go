@@ -38,6 +38,7 @@ const (
 	CertificateExpiring ID = "certificate-expiring"
 	CAExpired           ID = "ca-expired"
 	CAExpiring          ID = "ca-expiring"
+	CAKeyMissing        ID = "ca-key-missing"
 	KubeconfigExpired   ID = "kubeconfig-expired"
 	KubeconfigExpiring  ID = "kubeconfig-expiring"
 )

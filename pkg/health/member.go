@@ -20,6 +20,9 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 		return new(d.unfinishedRemoval(c.Name))
 	case len(d.Etcd.Members) == 0 && c.CA != "" && c.API == nil && !c.EtcdData:
 		return new(finding(NotChecked, Unknown, c.Name, "k0s doesn't run its own etcd on "+theHosts))
+	case d.CA() == "" && !c.EtcdData: // only an unreachable host could tell whether there's a control plane
+		return new(finding(NotJoined, Warning, c.Name, "there's no controller on "+theHosts+" yet").
+			fix(d.command("Once all hosts are reachable", "ha-init")))
 	case voter && !c.EtcdData:
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").

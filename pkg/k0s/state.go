@@ -34,10 +34,10 @@ type Disk struct {
 
 // Certificate is a certificate that the control plane needs.
 type Certificate struct {
-	File      string // in the pki folder
-	Expires   time.Time
-	Authority bool `json:",omitempty"` // it's a CA's, which k0s never renews
-	External  bool `json:",omitempty"` // the host doesn't have the key of its CA, so k0s can't renew it
+	File       string // in the pki folder
+	Expires    time.Time
+	Authority  bool `json:",omitempty"` // it's a CA's, which k0s never renews
+	KeyMissing bool `json:",omitempty"` // the host doesn't have the key of its CA
 }
 
 // certificateFiles returns the certificates that k0s creates, each with its CA (k0s v1.36.3, cmd/controller and
@@ -119,7 +119,7 @@ func parseState(out, etcdDir string) State {
 		if chain, err := cert.ParseCertsPEM([]byte(text(name + ".crt"))); err == nil {
 			s.Certificates = append(s.Certificates, Certificate{
 				File: name + ".crt", Expires: chain[0].NotAfter, Authority: name == authority,
-				External: !slices.Contains(values["key"], authority),
+				KeyMissing: !slices.Contains(values["key"], authority),
 			})
 		}
 	}

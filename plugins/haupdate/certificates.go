@@ -37,20 +37,6 @@ func withoutCertificates(s *health.Snapshot) []string {
 	return names
 }
 
-// checkRenewable returns an error for each expired certificate that a restart wouldn't renew.
-func checkRenewable(s *health.Snapshot) []error {
-	var problems []error
-	for _, c := range s.Controllers {
-		for _, certificate := range c.Certificates {
-			if certificate.External && certificate.Expires.Before(s.Now()) {
-				problems = append(problems, fmt.Errorf("%s: pki/%s has expired, and k0s doesn't have the key of "+
-					"its CA: issue a new one, and copy it to the host", c.Name, certificate.File))
-			}
-		}
-	}
-	return problems
-}
-
 // renewExpired restarts k0s on one controller after the other. A renewed etcd member can't connect to expired ones, so
 // it may only get a quorum after the next restart. Until then, the others keep theirs over old connections.
 func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {

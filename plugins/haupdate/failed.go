@@ -16,6 +16,9 @@ import (
 // failedControllers returns the controllers on which k0s fails in a way that its settings or a restart can repair.
 func failedControllers(s *health.Snapshot) []string {
 	var names []string
+	if slices.ContainsFunc(s.Controllers, func(c health.Controller) bool { return c.Unfinished != nil }) {
+		return nil // they may fail because of that command, and the settings in the file may be its problem
+	}
 	findings := health.Diagnose(s).Findings.Of(health.Problem)
 	for _, f := range findings.With(health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing) {
 		names = append(names, f.Hosts...)
@@ -60,7 +63,9 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 		for _, u := range updates {
 			a := newAttempt(cp, u, nil)
 			write := step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
-			if err := cp.RestartFailed(u.Controller, write).Run(ctx, cp.Report); err != nil {
+			restart := cp.RestartFailed(u.Controller, write)
+			restart.Await = []step.Step{awaitPeerPort(cp, u.Controller)} // its API server may need the next restart
+			if err := restart.Run(ctx, cp.Report); err != nil {
 				return err
 			}
 		}

@@ -28,9 +28,6 @@ func planRepair(ctx context.Context, op *operation.Operation, s *health.Snapshot
 		return nil, nil // the update refuses, too
 	}
 	if names := withoutCertificates(s); restart && len(names) > 0 {
-		if err := op.Preflight(ctx, checkRenewable(s)); err != nil {
-			return nil, err
-		}
 		return renewExpired(op.ControlPlane, names), nil
 	}
 	if r := findMoves(ctx, op.ControlPlane, s.Etcd); len(r.moves) > 0 {

@@ -61,7 +61,7 @@ func TestBackup(t *testing.T) {
 	}
 	s.checkScheduled(first, 2)
 
-	if r := s.status(0, "-f", s.path("cluster.yaml")); !regexp.MustCompile(`Backups +latest just now\n`).MatchString(r.stdout) {
+	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !regexp.MustCompile(`Backups +latest just now\n`).MatchString(r.stdout) {
 		t.Error("ha-status must show the latest backup")
 	}
 

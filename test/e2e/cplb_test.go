@@ -121,7 +121,7 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 	s.checkControlPlane(4)
 	s.checkPeers(all...)
 	holder := s.holder(all...)
-	if r := s.status(0, "-f", s.path("cluster.yaml")); !strings.Contains(r.stdout, s.virtualAddress()+" on "+holder) {
+	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.virtualAddress()+" on "+holder) {
 		t.Error("ha-status must show who has the virtual address")
 	}
 	if r := s.etcdMembers(0); !strings.Contains(r.stdout, holder) {

@@ -112,7 +112,7 @@ func TestExternalLoadBalancer(t *testing.T) {
 	left := []string{guide[0], guide[2]}
 	s.checkControlPlane(2)
 	s.checkExternalServers(left...)
-	if r := s.status(0, "-f", s.path("cluster.yaml")); !strings.Contains(r.stdout, s.lbAddress()+" forwards to 2/2 controllers") {
+	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.lbAddress()+" forwards to 2/2 controllers") {
 		t.Errorf("ha-status must show the load balancer:\n%s", r.stdout)
 	}
 }

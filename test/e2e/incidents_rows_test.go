@@ -202,6 +202,11 @@ func etcdIncidents() []incident {
 			cause: signEtcdCA(10), byHand: signEtcdCA(3650),
 		},
 		{
+			name: "the key of etcd's CA is missing", finding: health.CAKeyMissing,
+			cause:  on("mv /var/lib/k0s/pki/etcd/ca.key /root", cp2),
+			byHand: on("mv /root/ca.key /var/lib/k0s/pki/etcd", cp2),
+		},
+		{
 			name: "etcd is fragmented", finding: health.EtcdAlmostFull,
 			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user("ha-update")),
 		},

@@ -110,6 +110,8 @@ func (cp *ControlPlane) EtcdMembers(ctx context.Context) ([]etcd.Member, error) 
 
 // open connects to the seed's API server and etcd member, unless it has already done that.
 func (cp *ControlPlane) open(ctx context.Context) error {
+	cp.opening.Lock()
+	defer cp.opening.Unlock()
 	switch {
 	case cp.api != nil:
 		return nil

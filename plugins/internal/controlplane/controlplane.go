@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -40,6 +41,7 @@ type ControlPlane struct {
 
 	connect       Connectors
 	api           *api          // nil until the seed runs
+	opening       sync.Mutex    // for api, because checks run at the same time
 	known         bool          // the members of the control plane are known
 	hosts         []*Controller // all that this run has tried to connect to
 	unlistedHosts []*Controller // of unlisted members

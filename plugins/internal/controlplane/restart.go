@@ -50,7 +50,7 @@ func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.
 }
 
 // RestartFailed returns a restart for a controller whose API server doesn't work. It protects etcd's quorum if there is
-// one. It doesn't wait for the host, which may need the restart of another one.
+// one.
 func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.Restart {
 	r := cp.RestartBroken(m, change)
 	r.Check = func(ctx context.Context) error {
@@ -59,7 +59,6 @@ func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.
 		}
 		return cp.awaitOthers(ctx, m, startTimeout, nil)
 	}
-	r.Await = nil
 	return r
 }
 

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -47,9 +48,10 @@ func CauseOf(err error) *health.Cause {
 	if err == nil {
 		return nil
 	}
+	text := strings.Join(strings.Fields(err.Error()), " ") // with lines of its own, a host could imitate a fix
 	_, unreachable := errors.AsType[*host.UnreachableError](err)
 	if unreachable || errors.Is(err, host.ErrDisconnected) || errors.Is(err, context.DeadlineExceeded) {
-		return &health.Cause{Kind: health.Unreachable, Text: err.Error()}
+		return &health.Cause{Kind: health.Unreachable, Text: text}
 	}
-	return &health.Cause{Kind: health.Failed, Text: err.Error()}
+	return &health.Cause{Kind: health.Failed, Text: text}
 }

@@ -32,7 +32,11 @@ func TestMove(t *testing.T) {
 	run("one, interrupted at every step", func(s *site) {
 		s.move(guide[0])
 		s.says(s.update(0, "--dry-run"), "peerAddress: "+s.host(guide[0]).Address().String())
-		s.killedEverywhere(haUpdate, []string{"allow-syncer", "add-to-load-balancer"}, "--yes")
+		idle := []string{
+			"allow-syncer", "add-to-load-balancer",
+			"stage-k0s", "mark-workers", "update-clusterconfig", "update-controllers", "update-workers",
+		}
+		s.killedEverywhere(haUpdate, idle, "--yes")
 		s.says(s.update(0), "Nothing to change")
 	})
 	run("two swap their addresses", func(s *site) {

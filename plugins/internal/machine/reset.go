@@ -86,6 +86,10 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 			return fmt.Errorf("%w: reset it manually and rerun the command, or use --keep-data", m.At(err))
 		}
 		m.Facts.Services[m.ServiceName()] = "absent"
+		// `k0s reset` starts containerd, which creates /etc/cni.
+		if _, leftovers, err = m.remains(ctx, keep); err != nil {
+			return err
+		}
 	}
 	if err := m.K0s.KillContainers(ctx); err != nil {
 		return err

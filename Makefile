@@ -50,7 +50,7 @@ NOT_CORE := TestJoin/no_connection|TestEjectUnderLoad/(replace_a_follower|down_t
 # The incidents in `make test`.
 CORE_INCIDENTS := TestIncidents/(k0s_is_disabled|HAProxy_is_stopped)
 # Slow end-to-end tests, which interrupt commands at every step and break hosts in many ways.
-TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRestore
+TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRecoverAfterReboot|TestMove|TestRestore
 
 .PHONY: test
 test: ## Run the tests that every change has to pass

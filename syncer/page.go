@@ -175,7 +175,8 @@ func (p *page) view() pageView {
 		v.Health = append(v.Health, health.LoadBalancers(balancers, wantedServers(controllers), v.Now, health.Selection{}))
 	}
 	if address.IsValid() {
-		v.Health = append(v.Health, health.VirtualAddress{Address: address.String(), Holders: holders, Unreachable: unreachable}.Row())
+		virtual := health.VirtualAddress{Address: address.String(), Holders: holders, Unreachable: unreachable}
+		v.Health = append(v.Health, virtual.Row())
 	}
 	var members []kube.EtcdMember
 	for _, c := range controllers {

@@ -29,7 +29,8 @@ func (d *diagnosis) expiring(c Controller) Findings {
 		if ca.Expires.Before(d.Now()) {
 			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts)
 		}
-		renew := byHand("k0s doesn't renew CAs. Sign pki/%s again with the same key, and copy it to all controllers.", ca.File)
+		renew := byHand("k0s doesn't renew CAs. Sign pki/%s again with the same key, and copy it to all controllers.",
+			ca.File)
 		if ca.File == "ca.crt" { // every kubelet and every kubeconfig has a copy
 			renew = byHand("k0s doesn't renew CAs. Replace it on all hosts, as its documentation says: " +
 				"https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/")

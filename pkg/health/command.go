@@ -18,7 +18,8 @@ func (d *diagnosis) busy() bool {
 func (d *diagnosis) checkCommands() {
 	for _, c := range d.Controllers {
 		if c.LockedBy != "" {
-			f := finding(CommandRunning, Warning, "", "a command is changing the control plane").detail("It's run by " + c.LockedBy)
+			f := finding(CommandRunning, Warning, "", "a command is changing the control plane").
+				detail("It's run by " + c.LockedBy)
 			d.findings.add(f.fix(byHand("Wait until it's done before you fix anything.")))
 		}
 	}

@@ -123,6 +123,7 @@ func (d *diagnosis) checkAgents() {
 	if len(d.findings.Of(Problem)) > 0 {
 		return
 	}
+	pods := d.Selection.kubectl("-n", "kube-system", "get", "pods", "-l", "k8s-app=konnectivity-agent")
 	for _, c := range d.unexplained() {
 		if c.Konnectivity == nil {
 			continue
@@ -131,6 +132,6 @@ func (d *diagnosis) checkAgents() {
 			detail("So kubectl logs, kubectl exec and webhooks fail.").
 			fix(byHand("Check that the agents' pods run, and that they can reach port 8132 of the load balancer."),
 				byHand("Without a load balancer, they need nodeLocalLoadBalancing to reach every controller.")).
-			otherwise(run("To see the pods", d.Selection.kubectl("-n", "kube-system", "get", "pods", "-l", "k8s-app=konnectivity-agent")...)))
+			otherwise(run("To see the pods", pods...)))
 	}
 }

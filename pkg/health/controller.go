@@ -130,9 +130,10 @@ func (d *diagnosis) moved(c Controller) *Finding {
 	if !c.Address.IsValid() {
 		return nil
 	}
+	correct := byHand("Correct its privateAddress in %s.", d.Selection.file())
 	if !slices.Contains(c.Addresses, c.Address) {
 		return new(finding(AddressWrong, Problem, c.Name, "no interface of %s has the address %s", c.Name, c.Address).
-			fix(byHand("Correct its privateAddress in %s.", d.Selection.file())))
+			fix(correct))
 	}
 	former := c.PeerAddress.String()
 	member, found := c.Member(d.Etcd.Members)
@@ -145,8 +146,8 @@ func (d *diagnosis) moved(c Controller) *Finding {
 		return nil
 	}
 	if slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return a.String() == former }) {
-		return new(finding(AddressWrong, Problem, c.Name, "etcd uses the address %s for %s, not %s", former, c.Name, c.Address).
-			fix(byHand("Correct its privateAddress in %s.", d.Selection.file())))
+		f := finding(AddressWrong, Problem, c.Name, "etcd uses the address %s for %s, not %s", former, c.Name, c.Address)
+		return new(f.fix(correct))
 	}
 	f := finding(AddressChanged, Problem, c.Name, "the IP address has changed on "+theHosts+"%s", d.quorumLoss()).
 		detail(fmt.Sprintf("%s has %s now, but its etcd member has %s.", c.Name, c.Address, former))
@@ -188,7 +189,7 @@ func (d *diagnosis) notRunning(c Controller) *Finding {
 }
 
 // damagedData matches the errors with which etcd v3.5 to v3.7 refuses its own data.
-var damagedData = regexp.MustCompile(`(?i)\bwal|bbolt|boltdb|snap/db|invalid database|open database|corrupt|crc mismatch`)
+var damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|bbolt|(invalid|open) database|corrupt|crc mismatch`)
 
 func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	view, responds := d.Etcd.Views[c.MemberID]

@@ -15,6 +15,8 @@ const (
 	DefaultQuota = 2 << 30
 	// QuotaWarning is the part of the quota from which there's a warning.
 	QuotaWarning = 0.8
+
+	quotaField = "spec.k0s.config.spec.storage.etcd.extraArgs.quota-backend-bytes"
 )
 
 // Limits for etcd's performance (https://etcd.io/docs/v3.6/faq/#performance).
@@ -42,7 +44,7 @@ func (d *diagnosis) checkDatabase() {
 		megabytes(fullest.DBSize), megabytes(fullest.DBInUse), megabytes(fullest.DBQuota))
 	defragment := d.command("To free the unused space", "etcd-members", "defrag")
 	raise := []Action{
-		byHand(`Set spec.k0s.config.spec.storage.etcd.extraArgs.quota-backend-bytes to "%d" in the cluster file.`, 2*fullest.DBQuota),
+		byHand(`Set %s to "%d" in the cluster file.`, quotaField, 2*fullest.DBQuota),
 		d.command("", "ha-update"),
 	}
 	full := finding(EtcdFull, Problem, "", "etcd is full, so the API accepts no changes").detail(usage)
@@ -82,12 +84,13 @@ func fullest(s etcd.State) etcd.Status {
 func (d *diagnosis) corrupt(alarm etcd.Alarm, disarm Action) Finding {
 	member, found := d.Etcd.Member(alarm.Member)
 	c, _ := d.controllerOf(member)
-	other := slices.IndexFunc(d.Controllers, func(other Controller) bool { return other.MemberID != 0 && other.MemberID != member.ID })
+	runsAnother := func(other Controller) bool { return other.MemberID != 0 && other.MemberID != member.ID }
+	other := slices.IndexFunc(d.Controllers, runsAnother)
 	if !found || other < 0 {
 		disarm.Description = "Once no corrupt member is left"
 		return finding(EtcdCorrupt, Problem, "", "etcd has the alarm CORRUPT, so the API doesn't work").fix(disarm)
 	}
-	return finding(EtcdCorrupt, Problem, member.Name, "the database of %s is corrupt, so the API doesn't work", member.Name).
+	return finding(EtcdCorrupt, Problem, member.Name, "the database is corrupt on "+theHosts+", so the API doesn't work").
 		fix(append([]Action{leave(d.Controllers[other], member), disarm}, d.replace("", c)...)...)
 }
 

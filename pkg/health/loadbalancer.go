@@ -30,7 +30,8 @@ func (d *diagnosis) endpointRows() []Row {
 	var rows []Row
 	switch {
 	case e.URL == "":
-		return []Row{{ID: "load-balancers", Title: "Load balancers", Summary: "none; kubectl connects to a single controller"}}
+		const summary = "none; kubectl connects to a single controller"
+		return []Row{{ID: "load-balancers", Title: "Load balancers", Summary: summary}}
 	case e.Forwarding != nil:
 		rows = append(rows, e.Forwarding.Row())
 	case len(e.Balancers) > 0:
@@ -48,7 +49,8 @@ func (d *diagnosis) endpointRows() []Row {
 	explained := slices.ContainsFunc(rows, func(r Row) bool { return len(r.Findings.Of(Problem)) > 0 })
 	expired := len(d.findings.With(CertificateExpired, CAExpired)) > 0 // such a controller may still receive traffic
 	if e.Reach != nil && !explained && !expired {
-		rows[0].add(finding(APIUnreachable, Problem, "", "this machine can't reach the API at %s", e.URL).detail(e.Reach.Text).
+		rows[0].add(finding(APIUnreachable, Problem, "", "this machine can't reach the API at %s", e.URL).
+			detail(e.Reach.Text).
 			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")))
 	}
 	return rows
@@ -63,41 +65,47 @@ func withoutFindings(rows []Row) []Row {
 
 // balancerRow doesn't blame HAProxy for the servers of controllers that have a finding of their own.
 func (d *diagnosis) balancerRow() Row {
-	var servers []haproxy.BackendServer
-	for _, m := range d.Etcd.Members {
-		address, err := ipaddr.Parse(m.PeerHost())
-		if err != nil {
-			continue
-		}
-		expected := !m.Idle() && !d.isExplained(m.Argument()) && d.Etcd.HasQuorum() && !d.isCorrupt() && !d.busy()
-		if by := d.object(m.Name).DrainedBy; expected && by != "" {
-			expected = false
-			d.findings.add(finding(BackendDrained, Warning, m.Name, "the annotation %s keeps traffic away from "+theHosts, kube.DrainAnnotation).
-				fix(run("To end that", d.Selection.kubectl("annotate", "etcdmember", d.object(m.Name).Name, kube.DrainAnnotation+"-")...)))
-		}
-		servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: expected})
+	row := LoadBalancers(d.Endpoint.Balancers, d.expectedServers(), d.Now(), d.Selection)
+	updating := d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)
+	if len(updating) > 0 || !d.Etcd.HasQuorum() { // their fixes also update HAProxy
+		row.Findings = row.Findings.Without(HAProxyOutdated)
 	}
-	row := LoadBalancers(d.Endpoint.Balancers, servers, d.Now(), d.Selection)
-	if len(d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)) > 0 ||
-		!d.Etcd.HasQuorum() { // their fixes also update HAProxy
-		row.Findings = slices.DeleteFunc(row.Findings, func(f Finding) bool { return f.ID == HAProxyOutdated })
-	}
-	if d.Endpoint.Reach != nil {
-		for i, f := range row.Findings {
-			if f.ID == SSHFailed {
-				row.Findings[i] = finding(BalancerDown, Problem, "", "there's no response from the load balancer %s", List(f.Hosts)).
-					detail(f.Detail).fix(powerOn()).
-					otherwise(byHand("If it's lost for good, set up a host with the same address."), d.command("", "ha-init"))
-				row.Findings[i].Hosts, row.Degraded = f.Hosts, true
-			}
+	if unreachable := row.Findings.With(SSHFailed); len(unreachable) > 0 && d.Endpoint.Reach != nil {
+		row.Findings = row.Findings.Without(SSHFailed)
+		for _, name := range unreachable[0].Hosts {
+			row.add(finding(BalancerDown, Problem, name, "there's no response from the load balancer on "+theHosts).
+				detail(unreachable[0].Detail).fix(powerOn()).
+				otherwise(byHand("If it's lost for good, set up a host with the same address."), d.command("", "ha-init")))
 		}
 	}
 	return row
 }
 
+// expectedServers returns a server for each member. It's active if nothing explains why it would receive no traffic.
+func (d *diagnosis) expectedServers() []haproxy.BackendServer {
+	var servers []haproxy.BackendServer
+	working := d.Etcd.HasQuorum() && !d.isCorrupt() && !d.busy()
+	for _, m := range d.Etcd.Members {
+		address, err := ipaddr.Parse(m.PeerHost())
+		if err != nil {
+			continue
+		}
+		active := working && !m.Idle() && !d.isExplained(m.Argument())
+		if object := d.object(m.Name); active && object.DrainedBy != "" {
+			active = false
+			const name = kube.DrainAnnotation
+			d.findings.add(finding(BackendDrained, Warning, m.Name, "the annotation %s keeps traffic away from "+theHosts, name).
+				fix(run("To end that", d.Selection.kubectl("annotate", "etcdmember", object.Name, name+"-")...)))
+		}
+		servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: active})
+	}
+	return servers
+}
+
 // LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others.
 // Servers that aren't active can be down or missing. Without controllers, it only checks whether HAProxy is running.
-func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time, selection Selection) Row {
+func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time,
+	selection Selection) Row {
 	row := Row{ID: "load-balancers", Title: "Load balancers"}
 	repair := run("To repair it", selection.Command("ha-init")...)
 	healthy, unchecked := 0, 0
@@ -117,8 +125,8 @@ func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer
 
 func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, repair Action) Findings {
 	left := b.Expires.Sub(now)
-	certificate := finding(CheckCertificate, Warning, b.Name, "the client certificate for health checks %s on "+theHosts, Expiry(left))
-	certificate = certificate.fix(run("To renew it", repair.Command...))
+	certificate := finding(CheckCertificate, Warning, b.Name, "the client certificate for health checks %s on "+theHosts,
+		Expiry(left)).fix(run("To renew it", repair.Command...))
 	switch {
 	case b.SSH != nil:
 		return Findings{sshFailed(b.Host)}
@@ -129,7 +137,8 @@ func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, 
 			fix(b.serviceAction("To start it", "start", "haproxy")).
 			otherwise(run("If it doesn't start", repair.Command...))}
 	case len(b.Backends) == 0:
-		return Findings{finding(HAProxyOutdated, Problem, b.Name, "HAProxy isn't configured for this control plane on "+theHosts).fix(repair)}
+		f := finding(HAProxyOutdated, Problem, b.Name, "HAProxy isn't configured for this control plane on "+theHosts)
+		return Findings{f.fix(repair)}
 	case !b.Expires.IsZero() && left < 0:
 		certificate.Severity = Problem
 		return Findings{certificate}
@@ -170,7 +179,8 @@ func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair
 	}
 	for _, s := range b.Servers {
 		known := slices.ContainsFunc(controllers, func(c haproxy.BackendServer) bool { return c.Address == s.Address })
-		if len(controllers) > 0 && !known && !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend) {
+		inUse := !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend)
+		if len(controllers) > 0 && !known && inUse {
 			outdated("%s has a server for %s, which isn't a controller.", b.Name, s.Address)
 		}
 	}

@@ -37,8 +37,8 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 		return new(finding(MemberRemoved, Problem, c.Name, "there's still data of a removed etcd member on "+theHosts).
 			fix(d.replace("To reset it and add it again", c)...))
 	}
-	return new(finding(NotJoined, Problem, c.Name, "%s has an entry for "+theHosts+", but etcd doesn't", d.Selection.file()).
-		fix(d.join("To add what's missing", c)).
+	f := finding(NotJoined, Problem, c.Name, "%s lists "+theHosts+", but etcd doesn't", d.Selection.file())
+	return new(f.fix(d.join("To add what's missing", c)).
 		otherwise(byHand("If you've removed a controller, delete its entry.")))
 }
 
@@ -52,7 +52,8 @@ func (d *diagnosis) unfinishedJoin(c Controller) Finding {
 }
 
 func (d *diagnosis) unstarted(member etcd.Member) Finding {
-	return finding(MemberUnstarted, Problem, "", "the etcd member %x was added for %s, but never started", member.ID, member.PeerHost()).
+	const message = "the etcd member %x was added for %s, but never started"
+	return finding(MemberUnstarted, Problem, "", message, member.ID, member.PeerHost()).
 		fix(d.command("Unless a controller is joining now", "etcd-members", "remove", member.Argument()))
 }
 
@@ -112,11 +113,10 @@ func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
 	case !responds && member.Name == "":
 		return new(d.unstarted(member))
 	case !responds:
-		return new(finding(HostDown, Problem, member.Name, "there's no response from "+theHosts+"%s", d.quorumLoss()).
-			fix(powerOn()).otherwise(d.replace("If it's lost for good", Controller{Host: Host{Name: member.Name, SSH: &Cause{}}})[0]))
+		return d.unreachable(Controller{Host: Host{Name: member.Name, SSH: &Cause{Kind: Unreachable}}})
 	case (view.Status.Leader == 0 || view.ReadErr != nil) && connectable && !d.isCorrupt():
-		return new(finding(EtcdIsolated, Problem, member.Name, "etcd can't reach its peers on "+theHosts+"%s", d.quorumLoss()).
-			fix(checkPeerPort()))
+		f := finding(EtcdIsolated, Problem, member.Name, "etcd can't reach its peers on "+theHosts+"%s", d.quorumLoss())
+		return new(f.fix(checkPeerPort()))
 	case !c.Listed && !member.Idle() && d.Selection.File != "":
 		return new(finding(MemberUnlisted, Problem, member.Name, "%s (%s) is a controller, but isn't in %s", member.Name,
 			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "ha-join", member.PeerHost())))
@@ -155,7 +155,8 @@ func (d *diagnosis) checkObjects() {
 		case found && member.Name != "" && !strings.EqualFold(member.Name, o.Name):
 			d.findings.add(stale.detail("Its member has another name now: " + member.String()).fix(remove))
 		case !found || !o.Joined || o.PeerAddress.IsValid() && !member.HasAddress(o.PeerAddress):
-			d.findings.add(stale.detail("k0s updates it when it starts.").fix(d.command("To restart k0s safely", "ha-update", "--restart")))
+			d.findings.add(stale.detail("k0s updates it when it starts.").
+				fix(d.command("To restart k0s safely", "ha-update", "--restart")))
 		}
 	}
 }

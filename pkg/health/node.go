@@ -82,7 +82,7 @@ func notReady(n kube.Node, selection Selection) Finding {
 	if n.NoNetwork {
 		return finding(NoNetworkPlugin, Problem, n.Name, "no network plugin runs on "+theHosts+", so pods can't start there").
 			fix(byHand("Install one, such as Cilium.")).
-			otherwise(run("If k0s installs it, check its pods. To see them", selection.kubectl("-n", "kube-system", "get", "pods")...))
+			otherwise(run("To see the pods of k0s's own one", selection.kubectl("-n", "kube-system", "get", "pods")...))
 	}
 	// A kubelet writes this text. With lines of its own, it could look like a fix.
 	problem := strings.Join(strings.Fields(n.Problem), " ")

@@ -19,7 +19,8 @@ const currentLog = `journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl sho
 
 // onlyErrors keeps the lines that can say why a process has ended. k0s's log contains the output of its components, which can have thousands
 // of other lines.
-const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|level\\":\\"(fatal|panic)|flag provided|Failed to start: ' | tail -n 200`
+const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|` +
+	`level\\":\\"(fatal|panic)|flag provided|Failed to start: ' | tail -n 200`
 
 // LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
 func (n *Instance) LastError(ctx context.Context) string {

@@ -111,7 +111,8 @@ func parseState(out, etcdDir string) State {
 	var blocks, blockSize, freeInodes, inodes int64
 	if _, err := fmt.Sscan(text("disk"), &blocks, &blockSize, &freeInodes, &inodes); err == nil {
 		s.Disk = &Disk{
-			Path: etcdDir, Free: blocks * blockSize, NoInodes: inodes > 0 && freeInodes == 0, ReadOnly: values["read-only"] != nil,
+			Path: etcdDir, Free: blocks * blockSize, NoInodes: inodes > 0 && freeInodes == 0,
+			ReadOnly: values["read-only"] != nil,
 		}
 	}
 	for _, files := range certificateFiles() {

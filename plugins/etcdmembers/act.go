@@ -98,7 +98,8 @@ func (conn *connection) checkAction(ctx context.Context, c clusterState, a actio
 		return nil
 	}
 	if conn.api == nil {
-		return fmt.Errorf("can't %s without checking for a k0s upgrade, which needs the API: %s", a.name, c.Objects.Unknown.Text)
+		return fmt.Errorf("can't %s without checking for a k0s upgrade, which needs the API: %s", a.name,
+			c.Objects.Unknown.Text)
 	}
 	err := conn.api.CheckUpgrade(ctx)
 	var upgrading *kube.UpgradeError

@@ -37,7 +37,7 @@ func outputs() []string { return []string{"table", "json", "yaml", "snapshot"} }
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddClusterFlags(flags)
 	o.AddDiscovery(flags)
-	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, json or yaml; snapshot prints everything that was observed, for a bug report")
+	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, json, yaml, or snapshot for a bug report")
 	flags.BoolVarP(&o.Watch, "watch", "w", false, "refresh until interrupted")
 	flags.DurationVar(&o.Interval, "interval", o.Interval, "time between checks with --watch and --wait")
 	flags.DurationVar(&o.Wait, "wait", 0, "wait until everything is healthy, but no longer than this, such as 10m")

@@ -113,7 +113,8 @@ func recordOf(note *k0s.Note, updating bool) *health.Record {
 	return nil
 }
 
-func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller, ifReady func(*kube.Cluster)) (ready, agents *health.Cause) {
+func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
+	ifReady func(*kube.Cluster)) (ready, agents *health.Cause) {
 	k, err := cp.connect.API(ctx, m, m.Conn.DialContext)
 	if err != nil {
 		return machine.CauseOf(err), nil

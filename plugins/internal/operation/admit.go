@@ -23,7 +23,8 @@ func (op *Operation) ObserveControllers(ctx context.Context) *health.Snapshot {
 // snapshot, Settle observes again until they work, or until it's clear that they won't.
 func (op *Operation) Settle(ctx context.Context, s *health.Snapshot) *health.Snapshot {
 	failures := func() error {
-		return errors.Join(health.Diagnose(s).Findings.With(health.EtcdDown, health.EtcdIsolated, health.APIServerDown).Errors()...)
+		failed := health.Diagnose(s).Findings.With(health.EtcdDown, health.EtcdIsolated, health.APIServerDown)
+		return errors.Join(failed.Errors()...)
 	}
 	if failures() != nil {
 		_ = op.ControlPlane.AwaitComponent(ctx, "etcd and the API servers work", func(context.Context) error {

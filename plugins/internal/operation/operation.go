@@ -395,7 +395,8 @@ func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
 	if interrupted == "" {
 		return
 	}
-	if unlock, err := op.ControlPlane.Lock(ctx); err == nil { // with a wrong clock, a running command's Lease looks expired
+	// With a wrong clock, a running command's Lease looks expired, too.
+	if unlock, err := op.ControlPlane.Lock(ctx); err == nil {
 		defer unlock()
 		_ = k.ClearOperation(ctx, func(holder string) bool { return holder == interrupted })
 	}

@@ -32,7 +32,12 @@ func check(ctx context.Context, op *operation.Operation, r removalOptions) (*rem
 		return nil, ctx.Err()
 	}
 	l.acceptDown(s)
-	l.identified = l.identified || s.HasQuorum() && len(s.Views) == len(s.Members) // all of them run on other hosts
+	l.identified = l.identified || l.host != nil && l.host.Removed(s)
+	for _, m := range slices.Clone(cp.Controllers) {
+		if m.Removed(s) { // it's the next one to remove, and not in the way
+			cp.Exclude(m.Entry)
+		}
+	}
 	problems := append(l.judge(ctx, cp, s), l.checkRemoval(ctx, op, s)...)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()

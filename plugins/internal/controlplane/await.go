@@ -101,8 +101,12 @@ func (cp *ControlPlane) awaitSeed(ctx context.Context) error {
 // AwaitMembers waits for the etcd members on which k0s is still starting, except for one host. If one doesn't become ready, that's not an error,
 // because later checks say what's wrong.
 func (cp *ControlPlane) AwaitMembers(ctx context.Context, except *config.HostEntry) {
+	if !slices.ContainsFunc(cp.Controllers, (*Controller).starting) {
+		return
+	}
+	s, _, _ := cp.Ask(ctx, cp.Controllers)
 	_ = machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		if m.Entry == except || !m.BelongsToCluster() || !m.EtcdData || !m.starting() {
+		if m.Entry == except || !m.BelongsToCluster() || !m.EtcdData || !m.starting() || m.Removed(s) {
 			return nil
 		}
 		return cp.awaitUp(ctx, m)

@@ -52,10 +52,10 @@ func (d *diagnosis) checkDatabase() {
 	case d.Etcd.Full() && fullest.DBSize < limit:
 		disarm.Description = "It has space again. To allow changes"
 		d.findings.add(full.fix(disarm))
-	case d.Etcd.Full() && fullest.DBInUse < limit:
+	case d.Etcd.Full() && fullest.DBInUse < fullest.DBQuota/2: // with more, it would soon be full again
 		d.findings.add(full.fix(defragment, disarm))
 	case d.Etcd.Full(): // what's in use includes old revisions, which the API server can no longer delete
-		defragment.Description = "To delete only old revisions instead, which may be enough"
+		defragment.Description = "To free only unused space and old revisions, which may be enough"
 		d.findings.add(full.fix(raise...).otherwise(defragment, disarm))
 	case fullest.DBSize >= limit:
 		f := finding(EtcdAlmostFull, Warning, "", "etcd has reached %d%% of its quota", 100*fullest.DBSize/fullest.DBQuota)

@@ -170,19 +170,6 @@ func (c *Client) list(ctx context.Context, options ...clientv3.OpOption) ([]Memb
 	return members, nil
 }
 
-// Alarms lists the cluster's active alarms, such as "NOSPACE on 8e9e05c52164694d".
-func (c *Client) Alarms(ctx context.Context) ([]string, error) {
-	response, err := c.api.AlarmList(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("listing etcd alarms: %w", err)
-	}
-	alarms := make([]string, 0, len(response.Alarms))
-	for _, a := range response.Alarms {
-		alarms = append(alarms, fmt.Sprintf("%s on %x", a.Alarm, a.MemberID))
-	}
-	return alarms, nil
-}
-
 // RemoveIdle removes a learner or a member that never started. That's always safe, because no quorum depends on it. If the member
 // no longer exists, that's not an error.
 func (c *Client) RemoveIdle(ctx context.Context, member Member) error {

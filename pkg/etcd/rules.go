@@ -174,7 +174,7 @@ func Successor(s State, except ...uint64) (Member, bool) {
 func SnapshotSource(s State) (Member, error) {
 	eligible := func(m Member) bool {
 		view, answered := s.Views[m.ID]
-		current := !s.HasQuorum() || view.Status.Leader != 0 && view.ReadErr == nil
+		current := !s.HasQuorum() || view.HasQuorum()
 		return answered && current && !m.Learner && !slices.Contains(s.Alarms(), Alarm{Member: m.ID, Type: Corrupt})
 	}
 	source, found := s.best(eligible)

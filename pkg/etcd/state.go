@@ -32,6 +32,19 @@ func NewState(views []View) State {
 	return s
 }
 
+// SeenBy returns the state without the views of other members than these.
+func (s State) SeenBy(ids ...uint64) State {
+	var views []View
+	for _, id := range ids {
+		if view, responds := s.Views[id]; responds {
+			views = append(views, view)
+		}
+	}
+	seen := NewState(views)
+	seen.Silent = s.Silent
+	return seen
+}
+
 // Member finds a member by its ID.
 func (s State) Member(id uint64) (Member, bool) {
 	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.ID == id })
@@ -106,12 +119,7 @@ func (s State) Healthy(m Member) bool { return s.Problem(m) == nil }
 // HasQuorum reports whether a member has just served a linearizable read, which proves that etcd has a quorum. Members can be
 // unreachable from here, but not for each other.
 func (s State) HasQuorum() bool {
-	for _, v := range s.Views {
-		if !v.Status.Learner && v.Status.Leader != 0 && v.ReadErr == nil {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.Views)), View.HasQuorum)
 }
 
 // Strength counts a cluster's voters, from which follows how many failures it tolerates.

@@ -20,6 +20,9 @@ type View struct {
 	ReadErr error
 }
 
+// HasQuorum reports whether the member has just served a linearizable read.
+func (v View) HasQuorum() bool { return !v.Status.Learner && v.Status.Leader != 0 && v.ReadErr == nil }
+
 // View gets the member's view. It only returns an error if the member is unreachable. A failed read is in ReadErr.
 func (c *Client) View(ctx context.Context) (View, error) {
 	status, err := c.Status(ctx)

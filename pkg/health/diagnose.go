@@ -3,8 +3,6 @@ package health
 import (
 	"slices"
 	"strings"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
 
 // Diagnosis is what's wrong with a control plane.
@@ -75,16 +73,6 @@ func (d *diagnosis) unexplained() []Controller {
 
 // writable reports whether etcd accepts changes. If it doesn't, most other parts fail, too.
 func (d *diagnosis) writable() bool { return d.Etcd.HasQuorum() && len(d.Etcd.Alarms()) == 0 }
-
-// controllerOf returns the controller that runs a member.
-func (d *diagnosis) controllerOf(member etcd.Member) (Controller, bool) {
-	for _, c := range d.Controllers {
-		if own, found := c.Member(d.Etcd.Members); found && own.ID == member.ID {
-			return c, true
-		}
-	}
-	return Controller{}, false
-}
 
 // objects returns what the API knows, which may be nothing.
 func (d *diagnosis) objects() *Objects {

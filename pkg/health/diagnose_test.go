@@ -264,7 +264,8 @@ func situations() []situation {
 		{"autopilot upgrades a controller", Upgrading, func(s healthy) {
 			s.stop(1)
 			s.Controllers[0].Version = "v9"
-			s.Objects.Upgrade = &Upgrade{"v9", []kube.ControlNode{{Name: "cp1", Version: "v9"}, {Name: "cp2", Upgrading: true}}}
+			s.Objects.Upgrade = &Upgrade{Version: "v9"}
+			s.Objects.Upgrade.Controllers = []kube.ControlNode{{Name: "cp1", Version: "v9"}, {Name: "cp2", Upgrading: true}}
 		}},
 
 		{"certificates expire soon", CertificateExpiring, func(s healthy) { s.expire("etcd/peer.crt", 29*day) }},

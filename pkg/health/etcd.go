@@ -83,7 +83,7 @@ func fullest(s etcd.State) etcd.Status {
 // corrupt can't use commands that need the API before the alarm is disarmed, because etcd also blocks reads.
 func (d *diagnosis) corrupt(alarm etcd.Alarm, disarm Action) Finding {
 	member, found := d.Etcd.Member(alarm.Member)
-	c, _ := d.controllerOf(member)
+	c, _ := d.ControllerOf(member)
 	runsAnother := func(other Controller) bool { return other.MemberID != 0 && other.MemberID != member.ID }
 	other := slices.IndexFunc(d.Controllers, runsAnother)
 	if !found || other < 0 {

@@ -252,6 +252,12 @@ func (list Findings) Without(ids ...ID) Findings {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return slices.Contains(ids, f.ID) })
 }
 
+// About returns the findings that name one of these hosts.
+func (list Findings) About(names ...string) Findings {
+	isNamed := func(host string) bool { return slices.Contains(names, host) }
+	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return !slices.ContainsFunc(f.Hosts, isNamed) })
+}
+
 // Of returns the findings that have one of these severities.
 func (list Findings) Of(severities ...Severity) Findings {
 	return slices.DeleteFunc(slices.Clone(list), func(f Finding) bool { return !slices.Contains(severities, f.Severity) })

@@ -80,7 +80,7 @@ func (d *diagnosis) markedForRemoval(name string) bool { return d.object(name).D
 // everyMemberHasHost reports whether it's known for each member which controller runs it.
 func (d *diagnosis) everyMemberHasHost() bool {
 	return !slices.ContainsFunc(d.Etcd.Members, func(m etcd.Member) bool {
-		c, found := d.controllerOf(m)
+		c, found := d.ControllerOf(m)
 		return !found || !c.Listed
 	})
 }
@@ -91,7 +91,7 @@ func (d *diagnosis) checkMembers() {
 		if d.isExplained(member.Argument()) {
 			continue
 		}
-		c, _ := d.controllerOf(member)
+		c, _ := d.ControllerOf(member)
 		if f := d.memberCause(member, c); f != nil {
 			d.blame(c, *f)
 			d.explain(member.Argument())

@@ -1,6 +1,12 @@
 package health
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+)
 
 // Obstacles returns the findings because of which a command that changes the control plane has to refuse, such as
 // "ha-join". A finding never prevents the command that its fix begins with. Commands have more checks of their own.
@@ -26,11 +32,43 @@ func Obstacles(s *Snapshot, command string) Findings {
 	if ids = append(ids, EtcdCorrupt); command != "ha-update" { // it raises the quota
 		ids = append(ids, EtcdFull)
 	}
-	controllers := *s
-	controllers.Workers, controllers.Endpoint = nil, nil // commands can continue without some of those
-	return slices.DeleteFunc(Diagnose(&controllers).Findings.Of(Problem).With(ids...), func(f Finding) bool {
+	return slices.DeleteFunc(controllerFindings(s).Of(Problem).With(ids...), func(f Finding) bool {
 		return firstCommand(f.Fix) == command || firstCommand(f.Otherwise) == command
 	})
+}
+
+// controllerFindings leaves out workers and load balancers, because commands can continue without some of those.
+func controllerFindings(s *Snapshot) Findings {
+	controllers := *s
+	controllers.Workers, controllers.Endpoint = nil, nil
+	return Diagnose(&controllers).Findings.Of(Problem, Unknown)
+}
+
+// NoQuorum returns why etcd has no quorum. The result isn't empty.
+func NoQuorum(s *Snapshot) []error {
+	if causes := controllerFindings(s).Without(NotJoined).Errors(); len(causes) > 0 {
+		return causes
+	}
+	return []error{fmt.Errorf("etcd has no quorum: to see why, run `%s`", shell.Join(s.Selection.Command("ha-status")))}
+}
+
+// NotServing returns why the API servers of these members don't serve clients. It's empty if all of them do.
+func NotServing(s *Snapshot, members ...etcd.Member) []error {
+	var problems []error
+	findings := controllerFindings(s)
+	for _, member := range members {
+		c, _ := s.ControllerOf(member)
+		causes := findings.About(c.Name, member.Argument()).Errors()
+		switch {
+		case c.Serving():
+		case len(causes) > 0:
+			problems = append(problems, causes...)
+		default:
+			problems = append(problems, fmt.Errorf("the API server of %s isn't ready: to see why, run `%s`", member,
+				shell.Join(s.Selection.Command("ha-status"))))
+		}
+	}
+	return problems
 }
 
 // firstCommand returns the name of the first of our commands among the actions, or "".

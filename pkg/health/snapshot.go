@@ -1,6 +1,7 @@
 package health
 
 import (
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
@@ -76,12 +77,15 @@ type Controller struct {
 	Listed  bool       // it's in the cluster file
 	Address netip.Addr // that the other hosts should use; invalid if it's unknown
 	Serves  bool       // SSH fails, but another controller can connect to its API server
+	Doubt   *Cause     `json:",omitempty"` // why that server isn't known to be ready, with the same version
 	Zone    string     // from the label topology.kubernetes.io/zone in its flags
 
 	CA          string     // fingerprint of its cluster's CA; empty if it belongs to no cluster
 	Config      *Cause     `json:",omitempty"` // why its k0s.yaml is invalid
 	PeerAddress netip.Addr // in its k0s.yaml
 	MemberID    uint64     // that its etcd reports; 0 if that doesn't respond
+	Stored      *etcd.View `json:",omitempty"` // from the files of an etcd that doesn't respond
+	AwaitsPeers bool       `json:",omitempty"` // that etcd has started, and waits for a quorum
 	EtcdData    bool       // it has an etcd database
 	Token       bool       // it still has a join token
 	Unfinished  *Record    `json:",omitempty"` // of a command that hasn't finished
@@ -115,6 +119,9 @@ func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {
 	return etcd.Member{}, false
 }
 
+// Serving reports whether the controller's API server is ready. If SSH fails, it only has to respond.
+func (c Controller) Serving() bool { return c.Serves || c.SSH == nil && c.CA != "" && c.API == nil }
+
 // Endpoint is the state of what's in front of the controllers.
 type Endpoint struct {
 	URL   string // of the API for clients; empty if they connect to a single controller
@@ -136,12 +143,33 @@ type Objects struct {
 	SyncerRenewed time.Time            `json:",omitzero"`
 	Upgrade       *Upgrade             `json:",omitempty"`
 	// Interrupted is a command that has ended without releasing its Lease, such as "ha-join".
-	Interrupted string `json:",omitempty"`
+	Interrupted string                   `json:",omitempty"`
+	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running
+}
+
+// CheckUpgrade returns an error during an upgrade by k0s's autopilot, or if the objects couldn't be read.
+func (o *Objects) CheckUpgrade() error {
+	switch {
+	case o.Upgrade != nil:
+		return &kube.UpgradeError{State: o.Upgrade.State, Version: o.Upgrade.Version}
+	case o.Unknown != nil:
+		return errors.New("reading the objects in the cluster: " + o.Unknown.Text)
+	}
+	return nil
+}
+
+// CheckIdle is like CheckUpgrade, but also returns an error while another command holds the Lease.
+func (o *Objects) CheckIdle() error {
+	if o.Held != nil {
+		return o.Held
+	}
+	return o.CheckUpgrade()
 }
 
 // Upgrade is an upgrade by k0s's autopilot.
 type Upgrade struct {
 	Version     string
+	State       string `json:",omitempty"` // of its Plan
 	Controllers []kube.ControlNode
 }
 
@@ -165,6 +193,16 @@ func (s *Snapshot) CA() string {
 		}
 	}
 	return best
+}
+
+// ControllerOf returns the controller that runs a member.
+func (s *Snapshot) ControllerOf(member etcd.Member) (Controller, bool) {
+	for _, c := range s.Controllers {
+		if own, found := c.Member(s.Etcd.Members); found && own.ID == member.ID {
+			return c, true
+		}
+	}
+	return Controller{}, false
 }
 
 // Hosts returns the controllers, the load balancers and the workers.

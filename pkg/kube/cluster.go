@@ -74,23 +74,6 @@ func ConnectTo(config *rest.Config) (*Cluster, error) {
 	return &Cluster{Client: client, Dynamic: dynamicClient, Poll: 250 * time.Millisecond, web: web, config: config}, nil
 }
 
-// Direct creates a client for a single API server, with the same credentials. dial has to connect to that server,
-// without the load balancer or any proxy in between. The client only accepts a server of this cluster, with a
-// certificate from its CA.
-func (c *Cluster) Direct(ctx context.Context, dial DialFunc) (*Cluster, error) {
-	ca, err := c.RootCA(ctx)
-	if err != nil {
-		return nil, err
-	}
-	config := rest.CopyConfig(c.config)
-	// The certificate of every k0s API server includes this address.
-	config.Host, config.APIPath = "https://127.0.0.1:6443", ""
-	config.Dial, config.Proxy = dial, nil
-	config.Insecure, config.ServerName = false, ""
-	config.CAFile, config.CAData = "", ca
-	return ConnectTo(config)
-}
-
 // At creates a client for another URL of the same API, with the same credentials. If dial is nil, it connects from this
 // machine.
 func (c *Cluster) At(server string, dial DialFunc) (*Cluster, error) {

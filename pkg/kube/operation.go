@@ -139,25 +139,22 @@ func (c *Cluster) operationLease(ctx context.Context) (*coordinationv1.Lease, er
 	return lease, nil
 }
 
-// CheckOperation returns an OperationHeldError if LockOperation would. It doesn't take the Lease.
-func (c *Cluster) CheckOperation(ctx context.Context, abandoned func(holder string) bool) error {
-	lease, err := c.operationLease(ctx)
-	if err != nil {
-		return err
-	}
-	if held := heldBy(lease, abandoned, time.Now()); held != nil {
-		return held
-	}
-	return nil
+// Operation is what the Lease says about other commands.
+type Operation struct {
+	Held        *OperationHeldError // that LockOperation would return; nil if the Lease is free
+	Interrupted string              // the holder, if it has ended without releasing the Lease
 }
 
-// InterruptedOperation returns the holder of the Lease if it has ended without releasing it, or else "".
-func (c *Cluster) InterruptedOperation(ctx context.Context, abandoned func(holder string) bool) (string, error) {
+// Operation reads the Lease without taking it.
+func (c *Cluster) Operation(ctx context.Context, abandoned func(holder string) bool) (Operation, error) {
 	lease, err := c.operationLease(ctx)
-	if err != nil || lease.Spec.HolderIdentity == nil || heldBy(lease, abandoned, time.Now()) != nil {
-		return "", err
+	if err != nil || lease.Spec.HolderIdentity == nil {
+		return Operation{}, err
 	}
-	return *lease.Spec.HolderIdentity, nil
+	if held := heldBy(lease, abandoned, time.Now()); held != nil {
+		return Operation{Held: held}, nil
+	}
+	return Operation{Interrupted: *lease.Spec.HolderIdentity}, nil
 }
 
 // OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have changed since

@@ -146,7 +146,7 @@ func TestExpired(t *testing.T) {
 	}
 }
 
-func TestCheckOperation(t *testing.T) {
+func TestOperation(t *testing.T) {
 	abandoned := func(holder string) bool { return holder == "killed" }
 	for name, c := range map[string]struct {
 		lease *coordinationv1.Lease
@@ -163,10 +163,9 @@ func TestCheckOperation(t *testing.T) {
 			if c.lease != nil {
 				cluster.Client = fake.NewClientset(c.lease)
 			}
-			err := cluster.CheckOperation(t.Context(), abandoned)
-			var held *OperationHeldError
-			if errors.As(err, &held) != c.held || !c.held && err != nil || c.held && held.Holder != "anna" {
-				t.Errorf("got %v", err)
+			got, err := cluster.Operation(t.Context(), abandoned)
+			if err != nil || (got.Held != nil) != c.held || c.held && got.Held.Holder != "anna" {
+				t.Errorf("got %+v, %v", got, err)
 			}
 		})
 	}
@@ -200,7 +199,8 @@ func TestRecordOperation(t *testing.T) {
 		if err := c.RecordOperation(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if c.CheckNoOperationSince(t.Context(), began) == nil || c.CheckOperation(t.Context(), nil) != nil {
+		lease, err := c.Operation(t.Context(), nil)
+		if c.CheckNoOperationSince(t.Context(), began) == nil || lease.Held != nil || err != nil {
 			t.Error("the Lease must show the operation, but must not be held")
 		}
 	}

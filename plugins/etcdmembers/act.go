@@ -121,8 +121,5 @@ func (e indentedError) Unwrap() error { return e.error }
 
 // through returns the client of a member, or nil if it didn't respond.
 func (c clusterState) through(m etcd.Member) controlplane.Etcd {
-	if _, responded := c.Etcd.Views[m.ID]; !responded {
-		return nil
-	}
-	return c.cp.Client(m.ID)
+	return c.clients[m.ID]
 }

@@ -28,8 +28,8 @@ type connection struct {
 // clusterState is the result of one poll.
 type clusterState struct {
 	*health.Snapshot
-	cp      *controlplane.ControlPlane
-	failure error // why no member responded
+	clients map[uint64]controlplane.Etcd // of the members that responded
+	failure error                        // why no member responded
 }
 
 // complete reports whether all members and the API responded.
@@ -60,7 +60,7 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
 		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(connect.WithTimeout(o.Timeout)))
 		conn.cp.Patience = o.Timeout
-		conn.cp.Connect(ctx)
+		conn.cp.Inspect(ctx)
 		if err := conn.cp.CheckCluster(); err != nil {
 			conn.close()
 			return nil, err
@@ -97,14 +97,14 @@ func (conn *connection) poll(ctx context.Context) clusterState {
 	if conn.chosen {
 		listing.Go(list)
 	}
-	c := clusterState{cp: conn.cp, Snapshot: conn.cp.Observe(ctx, func(ready *kube.Cluster) {
+	c := clusterState{Snapshot: conn.cp.Observe(ctx, func(ready *kube.Cluster) {
 		if !conn.chosen {
 			conn.api = ready
 			list()
 		}
 	})}
 	listing.Wait()
-	c.Objects, c.Selection = objects, conn.selection
+	c.Objects, c.Selection, c.clients = objects, conn.selection, conn.cp.Clients(ctx)
 	if len(c.Etcd.Members) == 0 {
 		c.failure = errors.Join(health.Diagnose(c.Snapshot).Findings.Without(health.NotChecked).Errors()...)
 	}

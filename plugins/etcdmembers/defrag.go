@@ -57,7 +57,8 @@ func (o *Options) defrag(ctx context.Context) error {
 				}
 			}
 			for _, m := range members {
-				if err := o.defragOne(ctx, conn, c, m); err != nil {
+				var err error
+				if c, err = o.defragOne(ctx, conn, c, m); err != nil {
 					return err
 				}
 			}
@@ -69,28 +70,27 @@ func (o *Options) defrag(ctx context.Context) error {
 // recoveryTimeout is how long the cluster may take to become healthy after a member was defragmented.
 const recoveryTimeout = 30 * time.Second
 
-// defragOne defragments a member and waits until all members are healthy again.
-func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState, m etcd.Member) error {
+// defragOne defragments a member and waits until all members are healthy again. It returns their new state.
+func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState, m etcd.Member) (clusterState, error) {
 	before := c.Etcd.Views[m.ID].Status.DBSize
 	start := time.Now()
 	if err := c.through(m).Defragment(ctx); err != nil {
-		return fmt.Errorf("%s: %w", m, err)
+		return c, fmt.Errorf("%s: %w", m, err)
 	}
 	took := time.Since(start)
 	waiting, cancel := context.WithTimeoutCause(ctx, recoveryTimeout, fmt.Errorf("timed out after %s", recoveryTimeout))
 	defer cancel()
-	var after etcd.State
 	err := kube.Wait(waiting, 200*time.Millisecond, func(ctx context.Context) error {
-		after, _ = conn.cp.Poll(ctx)
-		return etcd.CanDefragment(after)
+		c.Etcd, c.clients = conn.cp.Poll(ctx)
+		return etcd.CanDefragment(c.Etcd)
 	})
 	if ctx.Err() != nil {
-		return ctx.Err()
+		return c, ctx.Err()
 	}
 	if err != nil {
-		return cli.Refuse("stopped after defragmenting %s, because etcd isn't healthy: %w", m, err)
+		return c, cli.Refuse("stopped after defragmenting %s, because etcd isn't healthy: %w", m, err)
 	}
 	fmt.Fprintf(o.Out, "Defragmented %s in %s: %s before, %s now\n", m, took.Round(time.Millisecond), sizeText(before),
-		sizeText(after.Views[m.ID].Status.DBSize))
-	return nil
+		sizeText(c.Etcd.Views[m.ID].Status.DBSize))
+	return c, nil
 }

@@ -90,7 +90,7 @@ func (c *fakeCluster) connect(ctx context.Context) (*connection, error) {
 	if !c.noAPI {
 		conn.api, conn.chosen = c.api(), true
 	}
-	conn.cp.Connect(ctx)
+	conn.cp.Inspect(ctx)
 	return conn, nil
 }
 

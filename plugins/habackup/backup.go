@@ -2,63 +2,58 @@ package habackup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/secretfile"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // backup is a backup that this run takes.
 type backup struct {
-	cp     *controlplane.ControlPlane
+	from   *controlplane.Controller
 	path   string // or standardOutput
 	stdout io.Writer
-	from   string // name of the controller that it comes from; empty until then
 }
 
-func (b *backup) step(title string) step.Step {
+// chooseSource returns the most up-to-date controller, or the reasons why there's none.
+func chooseSource(cp *controlplane.ControlPlane, s *health.Snapshot) (*controlplane.Controller, []error) {
+	source, err := etcd.SnapshotSource(s.Etcd)
+	switch {
+	case len(s.Etcd.Views) == 0:
+		return nil, cp.NoQuorum(s)
+	case err != nil:
+		return nil, []error{err}
+	}
+	controllers := cp.Inspected()
+	runsIt := func(m *controlplane.Controller) bool { return m.Seen.MemberID == source.ID }
+	return controllers[slices.IndexFunc(controllers, runsIt)], nil
+}
+
+func (b *backup) step(title string, s *machine.Settings) step.Step {
 	return step.Step{
 		ID:    "backup",
 		Title: title,
-		Detail: func(ctx context.Context) ([]string, error) {
-			m, err := b.source(ctx)
-			if err != nil {
-				return nil, err
-			}
-			return []string{fmt.Sprintf("%s: write a backup to %s", m.Name(), b.path)}, nil
+		Detail: func(context.Context) ([]string, error) {
+			return []string{fmt.Sprintf("%s: write a backup to %s", b.from.Name(), b.path)}, nil
 		},
-		Run: b.run,
+		Run: func(ctx context.Context) error { return b.run(ctx, s) },
 	}
 }
 
-// source returns the most up-to-date controller.
-func (b *backup) source(ctx context.Context) (*controlplane.Controller, error) {
-	state, _ := b.cp.Poll(ctx)
-	source, err := etcd.SnapshotSource(state)
-	if err != nil {
-		return nil, errors.Join(append([]error{err}, b.cp.Problems()...)...)
-	}
-	controllers := b.cp.Inspected()
-	return controllers[slices.IndexFunc(controllers, func(m *controlplane.Controller) bool { return m.MemberID() == source.ID })], nil
-}
-
-func (b *backup) run(ctx context.Context) error {
-	m, err := b.source(ctx)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := b.cp.WithTimeout(ctx)
+func (b *backup) run(ctx context.Context, s *machine.Settings) (err error) {
+	ctx, cancel := s.WithTimeout(ctx)
 	defer cancel()
-	line := b.cp.Report.Host(m.Name())
+	line := s.Report.Host(b.from.Name())
 	line.Update("copying the backup")
 	write := func(out io.Writer) error {
-		_, err := m.K0s.Backup(ctx, out)
-		return m.At(err)
+		_, err := b.from.K0s.Backup(ctx, out)
+		return b.from.At(err)
 	}
 	if b.path == standardOutput {
 		err = write(b.stdout)
@@ -68,7 +63,6 @@ func (b *backup) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.from = m.Name()
 	line.Done("verified")
 	return nil
 }
@@ -79,7 +73,7 @@ func (b *backup) summary(out io.Writer, result step.Result) {
 	if to == standardOutput {
 		to = "standard output"
 	}
-	fmt.Fprintf(out, "%s.\nWrote a backup of %s to %s, and verified it.\n", result, b.from, to)
+	fmt.Fprintf(out, "%s.\nWrote a backup of %s to %s, and verified it.\n", result, b.from.Name(), to)
 	fmt.Fprintln(out, "It contains the private key of the cluster's CA and every Secret. Whoever can read it controls the cluster, so "+
 		"store it safely.")
 }

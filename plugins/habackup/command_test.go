@@ -119,7 +119,7 @@ func TestNoVoterIsReachable(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	delete(w.Hosts, "10.10.1.2")
 	err := newOptions(genericiooptions.NewTestIOStreamsDiscard()).save(t.Context(), operationtest.New(t, w, etcdtest.New(), nil), standardOutput)
-	for _, want := range []string{"no voter with an intact database is reachable", "connecting to root@10.10.1.2:22: no route to host"} {
+	for _, want := range []string{"etcd doesn't work on cp1", "connecting to root@10.10.1.2:22: no route to host"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}

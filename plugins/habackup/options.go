@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -30,6 +31,7 @@ type Options struct {
 func newOptions(streams genericiooptions.IOStreams) *Options {
 	o := &Options{Options: operation.NewOptions(streams), now: time.Now}
 	o.ControllersOnly, o.Timeout = true, time.Hour
+	o.NotAwaited = func(health.Controller) bool { return true } // one is enough
 	return o
 }
 
@@ -71,8 +73,12 @@ func (o *Options) Run(ctx context.Context) error {
 
 // save writes a backup to path. If that's standard output, the summary goes to standard error.
 func (o *Options) save(ctx context.Context, op *operation.Operation, path string) error {
-	b := &backup{cp: op.ControlPlane, path: path, stdout: report.Unfiltered(o.Out)}
-	return op.RunReadOnly(ctx, []step.Step{b.step("Take a backup")}, func(result step.Result) {
+	source, problems := chooseSource(op.ControlPlane, op.Snapshot)
+	if len(problems) > 0 {
+		return cli.Preflight(problems)
+	}
+	b := &backup{from: source, path: path, stdout: report.Unfiltered(o.Out)}
+	return op.RunReadOnly(ctx, []step.Step{b.step("Take a backup", op.Settings)}, func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut

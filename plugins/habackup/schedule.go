@@ -141,7 +141,7 @@ func (o *scheduleOptions) schedule(existing *k0s.BackupSchedule) k0s.BackupSched
 // checkControllers returns the reasons why backups can't be scheduled on all controllers.
 func checkControllers(op *operation.Operation) []error {
 	problems := op.Problems()
-	for _, m := range op.ControlPlane.Controllers {
+	for _, m := range op.ControlPlane.Controllers() {
 		switch {
 		case m.Facts.InitSystem != "systemd":
 			problems = append(problems, m.At(errors.New("scheduled backups need systemd: schedule `kubectl ha-backup` on another machine instead")))

@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -21,63 +23,54 @@ import (
 // check finds the controller to remove, and returns all reasons against its removal in one error. It changes nothing on the hosts.
 // Afterwards, the control plane only consists of the remaining controllers, and the seed is one of them.
 func check(ctx context.Context, op *operation.Operation, r removalOptions) (*removal, error) {
-	cp := op.ControlPlane
-	l, err := findRemoval(ctx, cp, r)
+	cp, s := op.ControlPlane, op.Snapshot.Etcd
+	l, err := findRemoval(ctx, cp, op.Snapshot, r)
 	if err != nil {
 		return nil, err
 	}
-	cp.Exclude(l.entry)
-	s, _ := l.poll(ctx, cp)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
+	l.leave()
 	l.acceptDown(s)
 	l.identified = l.identified || l.host != nil && l.host.Removed(s)
-	for _, m := range slices.Clone(cp.Controllers) {
+	for _, m := range cp.Controllers() {
 		if m.Removed(s) { // it's the next one to remove, and not in the way
-			cp.Exclude(m.Entry)
+			m.Part = machine.Ignored
 		}
 	}
-	problems := append(l.judge(ctx, cp, s), l.checkRemoval(ctx, op, s)...)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	return l, op.Preflight(ctx, problems)
+	problems := l.judge(s, op.Snapshot.Objects.CheckUpgrade())
+	return l, op.Preflight(ctx, append(problems, l.checkRemoval(ctx, op)...))
 }
 
 // checkReplacement does the same as check for a controller with a replacement. It also returns the reasons why the new controller can't
 // join.
 func checkReplacement(ctx context.Context, op *operation.Operation, r removalOptions) (*removal, error) {
-	cp := op.ControlPlane
-	l, err := findRemoval(ctx, cp, r)
+	cp, s := op.ControlPlane, op.Snapshot.Etcd
+	l, err := findRemoval(ctx, cp, op.Snapshot, r)
 	if err != nil {
 		return nil, err
 	}
 	if err := l.checkPair(cp); err != nil {
 		return nil, &cli.UsageError{Err: err}
 	}
-	s, _ := l.poll(ctx, cp)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
 	member, exists := s.Member(l.member.ID)
 	l.first = !exists || member.Learner || !s.Healthy(member) || l.entry == nil
 	var leaving []etcd.Member
 	if l.first { // otherwise, it has to be healthy while the new controller joins, like the other members
-		cp.Exclude(l.entry)
+		l.leave()
 		leaving = append(leaving, l.member)
 	}
 	var problems []error
 	l.join, problems = op.CheckJoin(ctx, s.Members, l.ReplacedBy.Growth, leaving...)
-	cp.Exclude(l.entry)
+	l.leave()
 	if exists {
 		problems = append(problems, l.judgeMember(s, member)...)
 	}
-	problems = append(problems, l.checkRemoval(ctx, op, s)...)
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
-	}
-	return l, op.Preflight(ctx, problems)
+	return l, op.Preflight(ctx, append(problems, l.checkRemoval(ctx, op)...))
+}
+
+// mayBeBroken reports whether a controller looks like the one to remove, or like one that AllowUnhealthy tolerates.
+func (r removalOptions) mayBeBroken(c health.Controller) bool {
+	names := []string{c.Name, c.Node, c.Target, c.Address.String()}
+	return slices.Contains(names, strings.ToLower(r.Name)) || r.AllowUnhealthy && c.MemberID == 0
 }
 
 // checkPair returns an error if both controllers are the same host or have the same name. With the same name, their objects in
@@ -101,29 +94,22 @@ func (l *removal) checkPair(cp *controlplane.ControlPlane) error {
 }
 
 // checkRemoval returns the reasons against the removal, except those that judge finds.
-func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation, s etcd.State) []error {
+func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation) []error {
 	op.LoadBalancer.TolerateFailed(ctx)
-	problems := append(l.checkRemaining(ctx, op.ControlPlane, s), l.checkHost(ctx, op)...)
+	problems := append(l.checkRemaining(op.ControlPlane, op.Snapshot), l.checkHost(ctx, op)...)
 	problems = append(problems, op.LoadBalancer.CheckRemoval(ctx)...)
 	servers := loadbalancer.With(op.ControlPlane.ReservedServers, l.stillServing()...)
 	return append(problems, op.LoadBalancer.CheckRunning(ctx, op.ControlPlane.CA(), servers)...)
 }
 
-// judge returns the reasons why it isn't safe to remove the member now, such as an unhealthy etcd or a k0s upgrade in progress.
-func (l *removal) judge(ctx context.Context, cp *controlplane.ControlPlane, s etcd.State) []error {
+// judge returns the reasons why it isn't safe to remove the member now. upgrading is the result of checking for a k0s
+// upgrade.
+func (l *removal) judge(s etcd.State, upgrading error) []error {
 	member, exists := s.Member(l.member.ID)
 	if !exists {
 		return nil // already removed
 	}
-	problems := l.judgeMember(s, member)
-	k, err := cp.API(ctx)
-	if err == nil {
-		err = k.CheckUpgrade(ctx)
-	}
-	if err != nil {
-		problems = append(problems, cp.Seed.At(err))
-	}
-	return problems
+	return append(l.judgeMember(s, member), machine.Problems(upgrading)...)
 }
 
 // judgeMember returns the reasons why it isn't safe to remove the member from etcd. If a replacement joins first, etcd's rules
@@ -158,12 +144,12 @@ func (l *removal) mayBeDown(m *controlplane.Controller) bool {
 }
 
 // checkRemaining returns the problems of the remaining controllers.
-func (l *removal) checkRemaining(ctx context.Context, cp *controlplane.ControlPlane, s etcd.State) []error {
-	members := slices.DeleteFunc(slices.Clone(s.Members), func(m etcd.Member) bool { return m.ID == l.member.ID })
+func (l *removal) checkRemaining(cp *controlplane.ControlPlane, s *health.Snapshot) []error {
+	members := machine.Filter(s.Etcd.Members, func(m etcd.Member) bool { return m.ID != l.member.ID })
 	var problems []error
-	for _, m := range cp.Unreachable {
+	for _, m := range cp.Unreachable() {
 		if l.mayBeDown(m) { // HAProxy keeps the servers of members that are down
-			m.Tolerated = true
+			m.Part = machine.Tolerated
 			continue
 		}
 		// For members, judge reports it, but only if no replacement joins first.
@@ -171,14 +157,8 @@ func (l *removal) checkRemaining(ctx context.Context, cp *controlplane.ControlPl
 			problems = append(problems, machine.Problems(m.Problem)...)
 		}
 	}
-	problems = append(problems, cp.CompareMembers(ctx, members)...)
-	return append(problems, machine.Problems(machine.Each(ctx, cp.Controllers, cp.Parallel,
-		func(ctx context.Context, m *controlplane.Controller) error {
-			if !m.Voter || l.mayBeDown(m) {
-				return nil
-			}
-			return cp.AwaitReady(ctx, m)
-		}))...)
+	working := machine.Filter(members, s.Etcd.Healthy) // judge reports the others
+	return slices.Concat(problems, cp.CompareMembers(members), health.NotServing(s, working...))
 }
 
 // checkHost returns the problems of the controller to remove, its Node, and the local files that the removal writes.

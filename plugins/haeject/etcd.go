@@ -29,7 +29,7 @@ type state struct {
 // state polls etcd. It returns an error if etcd on the seed doesn't respond.
 func (l *removal) state(ctx context.Context, cp *controlplane.ControlPlane) (state, error) {
 	var s state
-	s.State, s.clients = l.poll(ctx, cp)
+	s.State, s.clients = cp.Poll(ctx)
 	if ctx.Err() != nil {
 		return s, ctx.Err()
 	}
@@ -61,7 +61,11 @@ func (l *removal) skipIfRemoved(ctx context.Context, cp *controlplane.ControlPla
 
 // refuse returns a cli.RefusedError if it isn't safe to remove the member now.
 func (l *removal) refuse(ctx context.Context, cp *controlplane.ControlPlane, s state) error {
-	problems := l.judge(ctx, cp, s.State)
+	k, err := cp.API(ctx)
+	if err == nil {
+		err = k.CheckUpgrade(ctx)
+	}
+	problems := l.judge(s.State, cp.Seed.At(err))
 	if len(problems) == 0 {
 		return nil
 	}
@@ -73,14 +77,12 @@ func (l *removal) refuse(ctx context.Context, cp *controlplane.ControlPlane, s s
 func checkQuorum(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	return step.Step{ID: "check-removal", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		if l.host != nil && cp.Seed == l.host {
-			s, _ := l.poll(ctx, cp)
+			s, _ := cp.Poll(ctx)
 			seed := l.survivor(cp, s)
 			if seed == nil {
 				return errNoSurvivor()
 			}
-			if err := cp.UseSeed(ctx, seed); err != nil {
-				return err
-			}
+			cp.SetSeed(seed)
 		}
 		s, err := l.state(ctx, cp)
 		if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// health returns the checks that nothing is left of the controller, and that the remaining ones are healthy.
-func (l *removal) health(op *operation.Operation) []operation.Check {
+// verifications returns the checks that nothing is left of the controller, and that the remaining ones are healthy.
+func (l *removal) verifications(op *operation.Operation) []operation.Check {
 	cp := op.ControlPlane
 	return []operation.Check{
 		{Name: "etcd", Run: func(ctx context.Context) (string, error) {

@@ -78,14 +78,13 @@ func drainNode(title string, cp *controlplane.ControlPlane, l *removal) step.Ste
 
 // findNode returns the controller's Node, or nil if it has none. A Node with the same name but without the control-plane label
 // is a worker.
-func (l *removal) findNode(ctx context.Context, k *kube.Cluster) (*kube.Node, error) {
-	nodes, err := k.Nodes(ctx)
+func (l *removal) findNode(nodes []kube.Node) *kube.Node {
 	for _, n := range nodes {
 		if n.Name == l.nodeName && n.ControlPlane {
-			return &n, nil
+			return &n
 		}
 	}
-	return nil, err
+	return nil
 }
 
 // findEtcdMember returns the controller's EtcdMember, or nil if it has none.
@@ -117,11 +116,11 @@ func (o objects) String() string {
 // findObjects finds the objects that still exist.
 func (l *removal) findObjects(ctx context.Context, k *kube.Cluster) (objects, error) {
 	var left objects
-	node, err := l.findNode(ctx, k)
+	nodes, err := k.Nodes(ctx)
 	if err != nil {
 		return left, err
 	}
-	if node != nil {
+	if node := l.findNode(nodes); node != nil {
 		left.node = node.Name
 	}
 	controlNodes, err := k.ControlNodes(ctx)

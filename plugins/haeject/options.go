@@ -72,6 +72,7 @@ func (o *Options) Complete() error {
 		}
 		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
 	}
+	o.NotAwaited = o.mayBeBroken
 	o.workers = o.Cluster.Cluster.Workers()
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
 	if o.Snapshot == "" && !o.SkipSnapshot {
@@ -114,7 +115,7 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	if err != nil { // a finding says better why etcd doesn't work
-		return cmp.Or(op.Admit(ctx, op.ControlPlane.Observe(ctx, nil)), err)
+		return cmp.Or(op.Admit(ctx), err)
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return l.confirm(ctx, op.ControlPlane, confirmer)

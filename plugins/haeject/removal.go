@@ -11,6 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -56,7 +57,8 @@ type removal struct {
 type subject struct {
 	names      []string                 // lowercase
 	addresses  []netip.Addr             // possible addresses in HAProxy; messages show the first one
-	host       *controlplane.Controller // nil if the host is unreachable
+	controller *controlplane.Controller // nil if no host is known
+	host       *controlplane.Controller // the same, but also nil if it's unreachable
 	entry      *config.HostEntry        // in the cluster file; nil if it has none
 	problem    error                    // why the host is unreachable
 	member     etcd.Member              // its ID is 0 if etcd doesn't have the member
@@ -90,7 +92,7 @@ func newRemoval(found []identity, r removalOptions) *removal {
 		l.identified = l.identified || i.member != 0
 		switch {
 		case i.host != nil:
-			l.entry, l.problem = i.host.Entry, i.host.Problem
+			l.controller, l.entry, l.problem = i.host, i.host.Entry, i.host.Problem
 			if i.host.Inspected {
 				l.host = i.host
 			}
@@ -141,71 +143,51 @@ func (l *removal) hosts() []*machine.Machine {
 // gone reports whether nothing was left of the controller when this run started.
 func (l *removal) gone() bool { return len(l.names) == 0 }
 
-// poll asks all etcd members for their views, including the one to remove. If that one runs at another address than etcd lists, or if its
-// host isn't in the file, poll doesn't connect to the address in etcd.
-func (l *removal) poll(ctx context.Context, cp *controlplane.ControlPlane) (etcd.State, map[uint64]controlplane.Etcd) {
-	connection := config.Connection{SSH: &config.SSH{Address: l.member.PeerHost()}}
-	others := []*controlplane.Controller{{Machine: &machine.Machine{Entry: &config.HostEntry{Conn: connection}}}}
-	if l.host != nil {
-		others = append(others, l.host)
+// leave keeps the steps for all controllers away from this one.
+func (l *removal) leave() {
+	if l.controller != nil {
+		l.controller.Part = machine.Leaving
 	}
-	return cp.Poll(ctx, others...)
 }
 
-// findRemoval finds the controller to remove. It also makes a healthy remaining controller the seed.
-func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOptions) (*removal, error) {
-	if len(cp.Controllers) == 0 {
-		return nil, fmt.Errorf("couldn't connect to any controller in %s:\n%w", cp.File.Name, errors.Join(cp.Problems()...))
+// findRemoval finds the controller to remove in a snapshot. It also makes a healthy remaining controller the seed.
+func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, s *health.Snapshot,
+	r removalOptions) (*removal, error) {
+	if len(s.Etcd.Members) == 0 {
+		return nil, cli.Preflight(cp.NoQuorum(s))
 	}
-	if named, err := identify(r.Name, identities(cp, etcd.State{})); err == nil && !r.AllowUnhealthy {
-		cp.AwaitMembers(ctx, newRemoval(named, r).entry)
-	}
-	s, _, err := cp.Ask(ctx, cp.Controllers)
-	if len(s.Members) == 0 {
-		return nil, fmt.Errorf("no etcd member responds:\n%w", errors.Join(append(cp.Problems(), err)...))
-	}
-	known := identities(cp, s)
+	known := identities(cp, s.Etcd)
 	found, err := identify(r.Name, known)
 	if err != nil {
 		return nil, &cli.UsageError{Err: err}
 	}
 	l := newRemoval(found, r)
-	if err := l.chooseSeed(ctx, cp, s); err != nil {
+	if err := l.chooseSeed(cp, s.Etcd); err != nil {
 		return nil, err
 	}
-	k, err := cp.API(ctx)
-	if err != nil {
-		return nil, cp.Seed.At(err)
-	}
-	objects, err := k.EtcdMembers(ctx)
-	if err != nil {
-		return nil, cp.Seed.At(err)
-	}
-	cp.Locate(ctx)
-	known = identities(cp, s)
-	if found, err = identify(r.Name, known); err != nil {
-		return nil, &cli.UsageError{Err: err}
+	if s.Objects.Unknown != nil {
+		return nil, s.Objects.CheckUpgrade()
 	}
 	var unlistedProblem error
-	if located := newRemoval(found, r); located.entry == nil {
+	if l.entry == nil {
 		var m *controlplane.Controller
-		if m, unlistedProblem = located.findUnlisted(ctx, cp, k); m != nil {
+		if m, unlistedProblem = l.findUnlisted(ctx, cp); m != nil {
 			known = append(known, identityOf(m))
 			found, _ = identify(r.Name, known) // the next call returns the same error
 			l.host = newRemoval(found, r).host
 		}
 	}
-	for _, o := range objects {
+	for _, o := range s.Objects.EtcdMembers {
 		known = append(known, identityOfEtcdMember(o))
 	}
 	if found, err = identify(r.Name, known); err != nil {
 		return nil, &cli.UsageError{Err: err}
 	}
-	if len(found) == 0 && l.isReplaced(cp, s) {
+	if len(found) == 0 && l.isReplaced(cp, s.Etcd) {
 		return l, nil
 	}
 	if len(found) == 0 {
-		return nil, l.unknown(cp, s)
+		return nil, l.unknown(cp, s.Etcd)
 	}
 	confirmed := l.host
 	if l = newRemoval(found, r); l.host != nil && l.host != confirmed {
@@ -217,16 +199,14 @@ func findRemoval(ctx context.Context, cp *controlplane.ControlPlane, r removalOp
 	}
 	l.k0sName = k0sName(found, known)
 	l.nodeName = nodeName(found, l.k0sName)
-	if l.node, err = l.findNode(ctx, k); err != nil {
-		return nil, cp.Seed.At(err)
-	}
+	l.node = l.findNode(s.Objects.Nodes)
 	return l, nil
 }
 
 // identities returns what the cluster file and etcd know about the controllers.
 func identities(cp *controlplane.ControlPlane, s etcd.State) []identity {
 	var known []identity
-	for _, m := range slices.Concat(cp.Controllers, cp.Unreachable) {
+	for _, m := range slices.Concat(cp.Controllers(), cp.Unreachable()) {
 		known = append(known, identityOf(m))
 	}
 	for _, member := range s.Members {
@@ -237,7 +217,7 @@ func identities(cp *controlplane.ControlPlane, s etcd.State) []identity {
 
 // chooseSeed makes a healthy remaining controller the seed. If there's none because the only controller is being replaced, that
 // controller is the seed until its replacement has joined.
-func (l *removal) chooseSeed(ctx context.Context, cp *controlplane.ControlPlane, s etcd.State) error {
+func (l *removal) chooseSeed(cp *controlplane.ControlPlane, s etcd.State) error {
 	seed := l.survivor(cp, s)
 	if seed == nil && l.ReplacedBy != nil && l.host != nil && l.host.Running() {
 		if member, found := s.Member(l.member.ID); found && s.Healthy(member) {
@@ -246,7 +226,8 @@ func (l *removal) chooseSeed(ctx context.Context, cp *controlplane.ControlPlane,
 	}
 	switch {
 	case seed != nil:
-		return cp.UseSeed(ctx, seed)
+		cp.SetSeed(seed)
+		return nil
 	case l.member.ID != 0 && etcd.CanRemove(s, l.member.ID) != nil:
 		return cli.Preflight(machine.Problems(etcd.CanRemove(s, l.member.ID)))
 	}
@@ -260,14 +241,14 @@ func errNoSurvivor() error {
 // survivor returns a remaining controller on which k0s is running and whose etcd member is a healthy voter. If there's none, it
 // returns nil.
 func (l *removal) survivor(cp *controlplane.ControlPlane, s etcd.State) *controlplane.Controller {
-	i := slices.IndexFunc(cp.Controllers, func(m *controlplane.Controller) bool {
+	i := slices.IndexFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
 		member, found := etcd.ByAddress(s.Members, m.Address)
 		return m.Entry != l.entry && found && !member.Idle() && s.Healthy(member) && m.Running()
 	})
 	if i < 0 {
 		return nil
 	}
-	return cp.Controllers[i]
+	return cp.Controllers()[i]
 }
 
 // errUnknown means that the argument doesn't match any controller. The command only reports it if no worker matches either.
@@ -292,11 +273,11 @@ func (l *removal) replacement(cp *controlplane.ControlPlane) *controlplane.Contr
 	if l.ReplacedBy == nil {
 		return nil
 	}
-	i := slices.IndexFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Entry == l.ReplacedBy.Host() })
+	i := slices.IndexFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.Entry == l.ReplacedBy.Host() })
 	if i < 0 {
 		return nil
 	}
-	return cp.Controllers[i]
+	return cp.Controllers()[i]
 }
 
 // isReplaced reports whether the replacement is already a voter. After an interrupted run, that has to be enough, because nothing

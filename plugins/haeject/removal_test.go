@@ -75,19 +75,16 @@ func (w *world) cp() *controlplane.ControlPlane { return w.op.ControlPlane }
 // find finds the controller to remove. If that fails, so does the test.
 func (w *world) find(r removalOptions) *removal {
 	w.t.Helper()
-	l, err := findRemoval(w.t.Context(), w.cp(), r)
+	l, err := findRemoval(w.t.Context(), w.cp(), w.op.Snapshot, r)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	w.cp().Exclude(l.entry)
+	l.leave()
 	return l
 }
 
-// state polls etcd.
-func (w *world) state(l *removal) etcd.State {
-	s, _ := l.poll(w.t.Context(), w.cp())
-	return s
-}
+// observe takes a new snapshot after the test has changed something.
+func (w *world) observe() { w.op.Refresh(w.t.Context()) }
 
 func names(controllers []*controlplane.Controller) string {
 	var list []string
@@ -112,8 +109,8 @@ func twoMembers(w *world) { w.Drop(0xc3) }
 func TestSeedIsARemainingController(t *testing.T) {
 	w := newWorld(t)
 	l := w.find(removalOptions{Name: "cp1"})
-	if w.cp().Seed.Name() != "cp2" || names(w.cp().Controllers) != "cp2 cp3" {
-		t.Errorf("got seed %s, controllers %s", w.cp().Seed.Name(), names(w.cp().Controllers))
+	if w.cp().Seed.Name() != "cp2" || names(w.cp().Controllers()) != "cp2 cp3" {
+		t.Errorf("got seed %s, controllers %s", w.cp().Seed.Name(), names(w.cp().Controllers()))
 	}
 	if l.name() != "cp1" || l.member.ID != 0xa1 || l.node.Name != "cp1" || l.k0sName != "cp1" || l.etcdMember != "cp1" || l.host == nil || l.entry == nil {
 		t.Errorf("got %+v", l)
@@ -128,15 +125,16 @@ func moved(w *world) {
 	w.File.Cluster.Controllers()[1].Conn.SSH.Address = "10.10.3.3"
 }
 
+func withItsMember(w *world) { w.Moved[netip.MustParseAddr("10.10.3.3")] = 0xb2 }
+
 func TestMovedHostIsFoundByItsEtcd(t *testing.T) {
-	w := newWorld(t, twoMembers, moved)
-	w.Moved[netip.MustParseAddr("10.10.3.3")] = 0xb2
+	w := newWorld(t, twoMembers, moved, withItsMember)
 	l := w.find(removalOptions{Name: "10.10.3.3"})
 	if l.member.ID != 0xb2 || l.etcdMember != "cp2" {
 		t.Errorf("got member %x, EtcdMember %q", l.member.ID, l.etcdMember)
 	}
 	machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op))
-	machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), w.state(l)), "--allow-single")
+	machinetest.ExpectProblems(t, l.judge(w.op.Snapshot.Etcd, nil), "--allow-single")
 }
 
 // The host was reinstalled with a new address, and its old member is still in etcd. The old address may belong to another machine by now.
@@ -147,7 +145,6 @@ func TestOldAddressOfReinstalledHostIsNotUsed(t *testing.T) {
 		w.Hosts["10.10.1.2"] = machinetest.NewConn(w.t, config.Connection{}, "stranger", "10.10.1.2")
 	})
 	l := w.find(removalOptions{Name: "cp2"})
-	w.state(l)
 	if got := names(w.cp().Inspected()); l.member.ID != 0xb2 || got != "cp1 cp2 cp3" {
 		t.Errorf("got member %x; connected to %s", l.member.ID, got)
 	}
@@ -155,9 +152,8 @@ func TestOldAddressOfReinstalledHostIsNotUsed(t *testing.T) {
 
 // Otherwise, a join would report the data of a removed member, and suggest resetting the host.
 func TestMovedHostIsStillAMember(t *testing.T) {
-	w := newWorld(t, moved)
-	w.Moved[netip.MustParseAddr("10.10.3.3")] = 0xb2
-	machinetest.ExpectProblems(t, w.cp().CompareMembers(t.Context(), w.List()), "etcd lists it at https://10.10.1.2:2380, not at 10.10.3.3")
+	w := newWorld(t, moved, withItsMember)
+	machinetest.ExpectProblems(t, w.cp().CompareMembers(w.List()), "etcd lists it at https://10.10.1.2:2380, not at 10.10.3.3")
 }
 
 func TestHostWithUnknownMemberIsRefused(t *testing.T) {
@@ -182,12 +178,13 @@ func TestWorkerCannotImpersonateAController(t *testing.T) {
 		if err := errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
+		w.observe()
 	}
 	w := newWorld(t)
 	for i, address := range []string{"10.10.0.2", "10.10.1.2", "10.10.2.2"} {
 		claim(w, fmt.Sprintf("impostor%d", i+1), address)
 	}
-	if _, err := findRemoval(t.Context(), w.cp(), removalOptions{Name: "impostor1"}); cli.ExitCode(err) != cli.ExitError {
+	if _, err := findRemoval(t.Context(), w.cp(), w.op.Snapshot, removalOptions{Name: "impostor1"}); cli.ExitCode(err) != cli.ExitError {
 		t.Errorf("the worker's name matches a controller: %v", err)
 	}
 	for _, argument := range []string{"cp1", "10.10.0.2"} {
@@ -232,8 +229,8 @@ func TestEtcdMemberCannotChooseWhichHostIsReset(t *testing.T) {
 		w := newWorld(t)
 		forged := kubetest.Object("etcd.k0sproject.io/v1beta1", "EtcdMember", "w1", status)
 		_, err := w.api.Dynamic.Resource(kube.EtcdMembersResource()).Create(t.Context(), forged, metav1.CreateOptions{})
-		if err == nil {
-			_, err = findRemoval(t.Context(), w.cp(), removalOptions{Name: argument})
+		if w.observe(); err == nil {
+			_, err = findRemoval(t.Context(), w.cp(), w.op.Snapshot, removalOptions{Name: argument})
 		}
 		if cli.ExitCode(err) != cli.ExitRefused {
 			t.Errorf("%s: got %v", argument, err)
@@ -266,13 +263,13 @@ func TestUnreachableHostIsFoundByEtcdAndAPI(t *testing.T) {
 		}
 	}
 	l := w.find(removalOptions{Name: "cp1"})
-	machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), w.state(l)))
+	machinetest.ExpectProblems(t, l.judge(w.op.Snapshot.Etcd, nil))
 }
 
 func TestArgumentIsNotAController(t *testing.T) {
 	for argument, isWorker := range map[string]bool{"cp9": false, "w1": true, "10.10.20.2": true} {
 		w, r := newWorld(t), removalOptions{Name: argument}
-		if _, err := findRemoval(t.Context(), w.cp(), r); !errors.Is(err, errUnknown) {
+		if _, err := findRemoval(t.Context(), w.cp(), w.op.Snapshot, r); !errors.Is(err, errUnknown) {
 			t.Errorf("%s: got %v", argument, err)
 		}
 		found, err := findWorker(t.Context(), w.op, r, machinetest.New(t, machinetest.ClusterFile).File.Cluster.Workers())
@@ -307,7 +304,7 @@ func TestJudge(t *testing.T) {
 			w := newWorld(t, c.change)
 			c.removal.Name = c.controller
 			l := w.find(c.removal)
-			machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), w.state(l)), c.want...)
+			machinetest.ExpectProblems(t, l.judge(w.op.Snapshot.Etcd, nil), c.want...)
 		})
 	}
 }
@@ -334,13 +331,13 @@ func TestAllowUnhealthy(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, fiveMembers)
 			l := w.find(c.removal)
-			s := w.state(l)
+			s := w.op.Snapshot.Etcd
 			l.acceptDown(s)
-			machinetest.ExpectProblems(t, l.judge(t.Context(), w.cp(), s), c.want...)
+			machinetest.ExpectProblems(t, l.judge(s, nil), c.want...)
 			if !c.removal.AllowUnhealthy || len(c.want) > 0 {
 				return
 			}
-			l.checkRemaining(t.Context(), w.cp(), s)
+			l.checkRemaining(w.cp(), w.op.Snapshot)
 			if got := summaryOf(w, l); !strings.Contains(got, "4 controllers and can't tolerate a failure while cp5 (e5) is down") {
 				t.Errorf("got %s", got)
 			}
@@ -350,7 +347,7 @@ func TestAllowUnhealthy(t *testing.T) {
 
 func TestLastControllerCannotBeRemoved(t *testing.T) {
 	w := newWorld(t, one)
-	_, err := findRemoval(t.Context(), w.cp(), removalOptions{Name: "cp1", AllowSingle: true})
+	_, err := findRemoval(t.Context(), w.cp(), w.op.Snapshot, removalOptions{Name: "cp1", AllowSingle: true})
 	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "cp1 (a1) is the last voting member") {
 		t.Errorf("got %v", err)
 	}
@@ -685,7 +682,7 @@ func TestConsequencesAndSummary(t *testing.T) {
 	} {
 		w := newWorld(t, k.change)
 		l := w.find(k.removal)
-		w.cp().CompareMembers(t.Context(), slices.DeleteFunc(w.List(), func(m etcd.Member) bool { return m.ID == 0xc3 }))
+		w.cp().CompareMembers(slices.DeleteFunc(w.List(), func(m etcd.Member) bool { return m.ID == 0xc3 }))
 		fmt.Fprintf(&all, "# %s\n%s\n%s", k.title, strings.Join(l.consequences(w.cp()), "\n"), summaryOf(w, l))
 	}
 	golden.Compare(t, "removal", all.String())
@@ -820,7 +817,7 @@ func TestRerunAfterTheLastChange(t *testing.T) {
 func TestVerificationEndsIfAConnectionIsLost(t *testing.T) {
 	w := newWorld(t, dead("10.10.1.2"))
 	l := w.find(removalOptions{Name: "cp3"})
-	s := w.state(l)
+	s := w.op.Snapshot.Etcd
 	s.Silent[0xb2] = host.ErrDisconnected
 	if err := l.checkMembers(s); !errors.Is(err, host.ErrDisconnected) {
 		t.Errorf("got %v", err)

@@ -69,8 +69,8 @@ func TestReplacementOrder(t *testing.T) {
 					said += line
 				}
 			}
-			if l.first != c.first || l.joinsBeforeRemoval() != c.expected || slices.Contains(w.cp().Controllers, l.host) {
-				t.Errorf("got first %v, expected %d, controllers %s", l.first, l.joinsBeforeRemoval(), names(w.cp().Controllers))
+			if l.first != c.first || l.joinsBeforeRemoval() != c.expected || slices.Contains(w.cp().Controllers(), l.host) {
+				t.Errorf("got first %v, expected %d, controllers %s", l.first, l.joinsBeforeRemoval(), names(w.cp().Controllers()))
 			}
 			for _, says := range c.says {
 				if !strings.Contains(said, says) {

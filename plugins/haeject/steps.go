@@ -35,7 +35,7 @@ func steps(op *operation.Operation, l *removal) []step.Step {
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp, l.member),
 		removeEntry("Remove it from the cluster file", op.Options, l.removalOptions, l.entry),
 		deleteObjects("Delete its Node, ControlNode and EtcdMember", cp, l),
-		operation.Verify("verify-removal", "Verify the removal", s, l.health(op)...),
+		operation.Verify("verify-removal", "Verify the removal", s, l.verifications(op)...),
 	})
 }
 

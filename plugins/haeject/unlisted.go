@@ -9,7 +9,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -18,8 +17,11 @@ import (
 
 // findUnlisted connects to the host of a controller that isn't in the cluster file. If no address is known, it
 // returns nil. etcd or the ConfigMap only say where to look. The host itself has to show who it is.
-func (l *removal) findUnlisted(ctx context.Context, cp *controlplane.ControlPlane,
-	k *kube.Cluster) (*controlplane.Controller, error) {
+func (l *removal) findUnlisted(ctx context.Context, cp *controlplane.ControlPlane) (*controlplane.Controller, error) {
+	k, err := cp.API(ctx)
+	if err != nil {
+		return nil, err
+	}
 	address, err := ipaddr.Parse(l.member.PeerHost())
 	if l.member.ID == 0 {
 		address, err = k.RemovingAt(ctx, l.Name)
@@ -31,7 +33,7 @@ func (l *removal) findUnlisted(ctx context.Context, cp *controlplane.ControlPlan
 	if !m.Inspected {
 		return nil, m.Problem
 	}
-	if m.EtcdData {
+	if m.EtcdData && m.MemberID() == 0 {
 		if _, err := m.StoredView(ctx); err != nil {
 			return nil, m.At(err)
 		}

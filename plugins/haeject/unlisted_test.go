@@ -33,8 +33,8 @@ func TestVerifyUnlisted(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", address)
 		cp := operationtest.New(t, w, etcdtest.New(etcdtest.Member(2, "cp2", address)), nil).ControlPlane
-		m := cp.Controllers[1]
-		if _, _, err := cp.Ask(t.Context(), cp.Controllers[1:2]); err != nil {
+		m := cp.Controllers()[1]
+		if _, _, err := cp.Ask(t.Context(), cp.Controllers()[1:2]); err != nil {
 			t.Fatal(err)
 		}
 		c.change(m)

@@ -35,7 +35,7 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 		return cmp.Or(err, unknown)
 	}
 	if w.entry == nil {
-		defer machine.Close([]*machine.Machine{w.host}) // the operation closes the others
+		defer machine.Close(w.host) // the operation closes the others
 	}
 	if o.ReplacedBy != nil {
 		return &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the new one to the cluster file, "+
@@ -89,7 +89,7 @@ func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, 
 
 func inspect(ctx context.Context, op *operation.Operation, entries []*config.HostEntry) []*machine.Machine {
 	op.InspectWorkers(ctx, entries)
-	return slices.Concat(op.Workers, op.UnreachableWorkers())
+	return op.Workers
 }
 
 // hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the Node's address.

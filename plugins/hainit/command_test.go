@@ -159,7 +159,10 @@ func TestSummary(t *testing.T) {
 		changed := *o
 		c.change(&changed)
 		all.WriteString("# " + c.title + "\n")
-		changed.summary(&all, operation.New(&changed.Options, commandName, new(machine.Settings), controlplane.Connectors{}), c.result)
+		w := machinetest.New(t, clusterFile)
+		op := operation.New(&changed.Options, commandName, w.Settings, controlplane.Connectors{Host: w.Connect})
+		op.Inspect(t.Context())
+		changed.summary(&all, op, c.result)
 	}
 	golden.Compare(t, "summary", all.String())
 }

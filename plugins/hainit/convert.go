@@ -146,5 +146,5 @@ func isLoadBalancer(cp *controlplane.ControlPlane, address netip.Addr) bool {
 	if balancer, err := netip.ParseAddr(cp.File.LoadBalancer.Address); err == nil {
 		return address == balancer.Unmap()
 	}
-	return !slices.ContainsFunc(cp.Controllers, func(m *controlplane.Controller) bool { return slices.Contains(m.Facts.Addresses, address) })
+	return !slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return slices.Contains(m.Facts.Addresses, address) })
 }

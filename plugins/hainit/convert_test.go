@@ -44,7 +44,7 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 	w.Hosts["10.10.0.2"].Fail[restart] = machinetest.ErrBroken
 	e.Silent[3] = true
 	op := operationtest.New(t, w, e, apiWith())
-	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(t.Context(), e.List()))
+	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(e.List()))
 	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
 	s := addExternalAddress("", op.ControlPlane, op.LoadBalancer, op.Hosts())
 	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {
@@ -55,7 +55,7 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 			t.Errorf("%s was restarted", address)
 		}
 	}
-	for _, m := range op.ControlPlane.Controllers[1:] {
+	for _, m := range op.ControlPlane.Controllers()[1:] {
 		m.Voter = false // they have no API server in this test
 	}
 	if err := s.Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {

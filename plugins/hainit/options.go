@@ -58,7 +58,7 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Admit(ctx, op.ObserveControllers(ctx)); err != nil {
+	if err := op.Admit(ctx); err != nil {
 		return err
 	}
 	return o.setUp(ctx, op)
@@ -93,7 +93,7 @@ func (o *Options) setUp(ctx context.Context, op *operation.Operation) error {
 // the syncer's installation needs.
 func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine.Release, *syncerinstall.Installation, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
-	op.TolerateWorkers(ctx)
+	op.TolerateWorkers()
 	problems := append(op.Problems(), op.CheckHosts()...)
 	var release *machine.Release
 	var found []error
@@ -102,14 +102,14 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
-		problems = append(problems, cp.Check(ctx)...)
+		problems = append(problems, cp.Check(op.Snapshot)...)
 	}
 	var syncer *syncerinstall.Installation
 	var changes string
 	found = operation.CheckAll(
 		func() []error {
 			found := lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))
-			if len(cp.Controllers) > 0 {
+			if len(cp.Controllers()) > 0 {
 				found = append(found, lb.CheckAddress(ctx, op.Hosts())...)
 			}
 			return found
@@ -127,9 +127,6 @@ func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine
 			}
 			return nil
 		})
-	if ctx.Err() != nil {
-		return nil, nil, ctx.Err()
-	}
 	if err := op.Preflight(ctx, append(problems, found...)); err != nil {
 		return nil, nil, err
 	}

@@ -71,7 +71,7 @@ func joinWorker(ctx context.Context, s *machine.Settings, k *kube.Cluster, m *ma
 	if err != nil {
 		return fmt.Errorf("%w: see `journalctl -u k0sworker` on %s", err, m.Conn.Name())
 	}
-	m.Tolerated = false // it should become ready now
+	m.Part = machine.Included // it should become ready now
 	line.Done("joined")
 	return nil
 }

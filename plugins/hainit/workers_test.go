@@ -32,7 +32,7 @@ func TestRepointWhileK0sIsStopped(t *testing.T) {
 		if err := repointWorkers("", w.Settings, w.File.LoadBalancer, op.Workers).Run(t.Context()); err != nil {
 			t.Errorf("a worker's failure must not end the run: %v", err)
 		}
-		return h, op.Workers[0].Failure
+		return h, op.Workers[0].Problem
 	}
 	h, err := run(nil)
 	if want := "stop k0sworker\nwrite " + conf + "\nstart k0sworker"; err != nil || h.Did() != want {
@@ -121,7 +121,7 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	op := operationtest.New(t, w, e, apiWith(
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, // a worker can set the label, too
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
-	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(t.Context(), e.List()))
+	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(e.List()))
 	const said = "worker w9 isn't in the cluster file"
 	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
 	s := addExternalAddress("", op.ControlPlane, op.LoadBalancer, op.Hosts())
@@ -131,7 +131,8 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 		!strings.Contains(got, "\n+    externalAddress: 10.10.4.10\n") {
 		t.Errorf("dry run: got %s, %v", got, err)
 	}
-	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused { // these hosts have no API servers
+	e.Silent[3] = true // the first restart is refused
+	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {
 		t.Errorf("got %v", err)
 	}
 	if got := w.Output.String(); strings.Count(got, "warning:") != 1 || !strings.Contains(got, "warning: "+said) {

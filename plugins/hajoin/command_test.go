@@ -159,14 +159,13 @@ func TestJoinNeedsRunningControlPlane(t *testing.T) {
 		change func(w *machinetest.World)
 		says   []string
 	}{
-		"new hosts": {func(*machinetest.World) {}, []string{"found 1 problem", "root@10.10.0.2:22: k0s was never set up here"}},
+		"new hosts": {func(*machinetest.World) {}, []string{"found 1 problem", "kubectl ha-init"}},
 		"control plane is down": {func(w *machinetest.World) {
 			w.ControlPlane("10.10.0.2")
 			w.Stop("10.10.0.2")
-		}, []string{"root@10.10.0.2:22: k0s isn't running: start the control plane with `kubectl ha-init -f FILE`"}},
-		"no reachable host": {func(w *machinetest.World) { clear(w.Hosts) }, []string{"found 4 problems", "connecting to root@10.10.0.2:22: no route to host"}},
-		"only new hosts are reachable": {func(w *machinetest.World) { delete(w.Hosts, "10.10.0.2") }, []string{
-			"found 2 problems", "connecting to root@10.10.0.2:22", "root@10.10.1.2:22: no reachable host is a member"}},
+		}, []string{"systemctl start k0scontroller"}},
+		"no reachable host":            {func(w *machinetest.World) { clear(w.Hosts) }, []string{"found 3 problems", "connecting to root@10.10.0.2:22: no route to host"}},
+		"only new hosts are reachable": {func(w *machinetest.World) { delete(w.Hosts, "10.10.0.2") }, []string{"connecting to root@10.10.0.2:22"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "    - {role: worker, ssh: {address: 10.10.20.2, user: root}}\n", "", 1))
@@ -186,11 +185,11 @@ func TestCheckReportsAllProblems(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	w.Hosts["10.10.1.2"].State.ListeningTCP[2380] = "socat"
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
-	e.Silent[1] = true
+	e.Complaints = []string{"disk failed"}
 	client, dynamic := kubetest.New()
 	op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 	err := op.Grow(t.Context(), operation.Growth{}, operation.Entries{})
-	for _, says := range []string{"port 2380", "connection refused", "isn't ready", "its HAProxy isn't configured"} {
+	for _, says := range []string{"port 2380", "disk failed", "its HAProxy isn't configured"} {
 		if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %s", err, says)
 		}

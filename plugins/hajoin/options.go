@@ -77,7 +77,7 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Admit(ctx, op.ObserveControllers(ctx)); err != nil {
+	if err := op.Admit(ctx); err != nil {
 		return err
 	}
 	return op.Grow(ctx, o.growth, o.entries)

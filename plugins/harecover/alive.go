@@ -58,7 +58,7 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 			port := strconv.Itoa(lb.Config.Ports.KubeAPI)
 			isGone(cp.Seed.Conn, net.JoinHostPort(address, port), "give the control plane another address")
 		}
-		for _, m := range op.Workers {
+		for _, m := range machine.Working(op.Workers) {
 			if server, err := url.Parse(m.APIServer); err == nil && server.Host != "" {
 				isGone(m.Conn, server.Host, "remove its workers from the cluster file")
 			}

@@ -112,29 +112,6 @@ func TestMayHaveQuorum(t *testing.T) {
 	}
 }
 
-func TestSettled(t *testing.T) {
-	three := []etcd.Member{{ID: 1, Name: "a"}, {ID: 2, Name: "b"}, {ID: 3, Name: "c"}}
-	quorum := map[uint64]etcd.View{1: {Status: etcd.Status{ID: 1, Leader: 1}}}
-	for name, c := range map[string]struct {
-		views      map[uint64]etcd.View
-		candidates []candidate
-		want       bool
-	}{
-		"quorum":                   {quorum, []candidate{{data: available}, {data: broken}}, true},
-		"two hosts are lost":       {nil, []candidate{{data: available}}, true},
-		"etcd is starting":         {nil, []candidate{{data: available}, {data: broken}}, false},
-		"no leader yet":            {nil, []candidate{{data: available}, {data: available}}, false},
-		"interrupted recovery":     {nil, []candidate{noted("a", halted, 9, 'a')}, true},
-		"the survivor is starting": {nil, []candidate{with(noted("a", broken, 9, 'a'), isolated)}, false},
-		"k0s is stopped on both":   {nil, []candidate{{data: stopped}, {data: stopped}}, true},
-	} {
-		d := diagnosis{state: etcd.State{Members: three, Views: c.views}, candidates: c.candidates}
-		if got := d.patience() == 0; got != c.want {
-			t.Errorf("%s: got %v", name, got)
-		}
-	}
-}
-
 func TestSurvivorWhileEtcdHasAQuorum(t *testing.T) {
 	working := func(c *candidate) { c.view.ReadErr = nil }
 	formed := with(live("a", 20), func(c *candidate) {
@@ -152,7 +129,7 @@ func TestSurvivorWhileEtcdHasAQuorum(t *testing.T) {
 		"two control planes":            {[]candidate{formed, with(live("b", 50), working)}, "a quorum of their own on b"},
 	} {
 		quorum := map[uint64]etcd.View{1: {Status: etcd.Status{ID: 1, Leader: 1}}}
-		d, got := diagnosis{state: etcd.State{Views: quorum}, candidates: c.candidates}, ""
+		d, got := situation{state: etcd.State{Views: quorum}, candidates: c.candidates}, ""
 		if !d.working() {
 			i, err := d.survivor("")
 			if got = c.candidates[i].name; err != nil {

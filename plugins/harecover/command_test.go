@@ -40,7 +40,7 @@ func lostQuorum(t *testing.T) *recovery {
 	w.ControlPlane("10.10.0.2")
 	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
 	return &recovery{
-		survivor: cp.Controllers[0], members: make([]etcd.Member, 3),
+		survivor: cp.Controllers()[0], members: make([]etcd.Member, 3),
 		lost:     []etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2")},
 		findings: []string{"cp1 (10.10.0.2): etcd data from 2026-01-02 15:04:05, 12s ago", "root@10.10.1.2:22: unreachable"},
 	}
@@ -121,7 +121,7 @@ func TestRestoreChecksTheData(t *testing.T) {
 			c.change(w)
 		}
 		op := operationtest.New(t, w, etcdtest.New(), nil)
-		op.ControlPlane.Controllers[0].Note = c.note
+		op.ControlPlane.Controllers()[0].Note = c.note
 		r := &restoration{backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}, former: config.Object{}, now: now}
 		r.ca, _ = kube.Fingerprint([]byte(machinetest.CA))
 		err := errors.Join(r.check(t.Context(), op)...)
@@ -133,8 +133,8 @@ func TestRestoreChecksTheData(t *testing.T) {
 
 func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
-	controllers := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Controllers
-	d := diagnosis{candidates: []candidate{with(live("a", 1), func(c *candidate) { c.note.Joining = sshAddresses(controllers[1:2]) })}}
+	controllers := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Controllers()
+	d := situation{candidates: []candidate{with(live("a", 1), func(c *candidate) { c.note.Joining = sshAddresses(controllers[1:2]) })}}
 	if awaited := d.awaited(controllers); len(awaited) != 1 || awaited[0] != controllers[1] {
 		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), controllers[1].Address)
 	}
@@ -154,9 +154,10 @@ func TestRecheck(t *testing.T) {
 		w.ControlPlane("10.10.0.2", "10.10.1.2")
 		e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2"))
 		e.Leader, e.Silent[2] = c.leader, true
-		cp := operationtest.New(t, w, e, nil).ControlPlane
-		r := &recovery{survivor: cp.Controllers[c.survivor], others: cp.Controllers[1-c.survivor:][:1]}
-		if err := recheck("", cp, r).Run(t.Context()); cli.ExitCode(err) != c.code {
+		op := operationtest.New(t, w, e, nil)
+		cp := op.ControlPlane
+		r := &recovery{survivor: cp.Controllers()[c.survivor], others: cp.Controllers()[1-c.survivor:][:1]}
+		if err := recheck("", op, r).Run(t.Context()); cli.ExitCode(err) != c.code {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -176,7 +177,7 @@ func TestFailedRerunDoesNotStartTheFormerControlPlane(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", "10.10.1.2")
 		cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
-		err := stopAll("", w.Settings, &recovery{survivor: cp.Controllers[0], others: cp.Controllers[1:], resumed: resumed}).Undo(t.Context())
+		err := stopAll("", w.Settings, &recovery{survivor: cp.Controllers()[0], others: cp.Controllers()[1:], resumed: resumed}).Undo(t.Context())
 		if did := w.Hosts["10.10.1.2"].Did(); strings.Contains(did, "start k0scontroller") == resumed {
 			t.Errorf("resumed is %v: got %v after:\n%s", resumed, err, did)
 		}
@@ -194,7 +195,7 @@ func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 		return "", nil
 	}
 	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
-	err := reset("", w.Settings, &recovery{others: cp.Controllers[1:]}).Run(t.Context())
+	err := reset("", w.Settings, &recovery{others: cp.Controllers()[1:]}).Run(t.Context())
 	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "rm -rf -- "+k0s.ConfigPath) {
 		t.Errorf("got %v after:\n%s", err, did)
 	}

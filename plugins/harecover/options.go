@@ -60,29 +60,32 @@ func (o *Options) recover(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if len(op.ControlPlane.Controllers) == 0 {
+	if len(op.ControlPlane.Controllers()) == 0 {
 		return cli.Preflight(op.Problems())
 	}
 	if err := op.Preflight(ctx, op.ControlPlane.CheckHosts(o.Cluster.LoadBalancer)); err != nil {
 		return err
 	}
-	d, err := awaitDiagnosis(ctx, op.ControlPlane, o.now())
-	if err != nil {
-		return err
-	}
+	d := situationOf(op.Snapshot, op.ControlPlane.Controllers())
 	if d.working() {
-		if joining := d.awaited(op.ControlPlane.Controllers); len(joining) > 0 {
-			printKept(o.Out, keptData(ctx, op.ControlPlane.Controllers))
+		if joining := d.awaited(op.ControlPlane.Controllers()); len(joining) > 0 {
+			printKept(o.Out, keptData(ctx, op.ControlPlane.Controllers()))
 			return o.join(ctx, op, joining)
 		}
-		o.explain(ctx, op)
+		fmt.Fprintln(o.Out, "etcd has its quorum, so there's nothing to recover. Nothing changed.")
+		cli.PrintFindings(o.Out, health.Diagnose(op.Snapshot).Findings, report.NewPainter(o.Out))
 		op.ReleaseLeftoverLease(ctx)
 		return nil
 	}
-	r, err := d.plan(ctx, op, o.now())
+	r, err := d.plan(op.ControlPlane, o.WithClusterFlags(""), o.now())
 	if err != nil {
+		return op.Preflight(ctx, []error{err})
+	}
+	if err := op.Preflight(ctx, r.check(ctx, op)); err != nil {
 		return err
 	}
+	r.findings = d.describe(ctx, op.ControlPlane, o.now())
+	r.assignParts(op.ControlPlane)
 	connector := o.Connector(op.Settings.Report)
 	connector.Timeout = time.Second
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
@@ -114,14 +117,6 @@ func (o *Options) join(ctx context.Context, recovered *operation.Operation, join
 			"To try again, run: %s", err, o.WithClusterFlags(commandName))
 	}
 	return nil
-}
-
-// explain prints why there's nothing to recover, and what to do instead.
-func (o *Options) explain(ctx context.Context, op *operation.Operation) {
-	fmt.Fprintln(o.Out, "etcd has its quorum, so there's nothing to recover. Nothing changed.")
-	s := op.ControlPlane.Observe(ctx, nil)
-	s.Selection = o.Selection()
-	cli.PrintFindings(o.Out, health.Diagnose(s).Findings, report.NewPainter(o.Out))
 }
 
 // confirm shows the findings and what the command is going to do, and asks for confirmation. For each unreachable controller that could be part

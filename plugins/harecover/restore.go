@@ -114,14 +114,14 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation) []erro
 	if problems := append(cp.Problems(), op.LoadBalancer.Problems()...); len(problems) > 0 {
 		return problems
 	}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if r.continues(m) {
 			r.restored = true
 			cp.SetSeed(m)
 		}
 	}
 	problems := op.CheckHosts()
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if err := r.checkData(m, cp.Seed); err != nil {
 			problems = append(problems, m.At(err))
 		}

@@ -27,7 +27,7 @@ import (
 func steps(op *operation.Operation, r *recovery) []step.Step {
 	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
 	return []step.Step{
-		recheck("Check that recovery is still needed", cp, r),
+		recheck("Check that recovery is still needed", op, r),
 		stopAll("Stop k0s", s, r),
 		r.ifMoved(syncerinstall.Allow("Let the syncer use the new address", cp, lb, nil)),
 		route("Send traffic only to the survivor", lb, r),
@@ -92,17 +92,19 @@ func writeAddress(title string, cp *controlplane.ControlPlane, m *controlplane.C
 
 // recheck refuses to continue if the survivor is no longer the right one. While the user read the questions, the network or
 // another run may have repaired etcd.
-func recheck(title string, cp *controlplane.ControlPlane, r *recovery) step.Step {
+func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 	return step.Step{ID: "check-recovery", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		hosts := append([]*controlplane.Controller{r.survivor}, r.others...)
-		readNote := func(ctx context.Context, m *controlplane.Controller) error { return m.ReadNote(ctx) }
-		if err := machine.Each(ctx, hosts, cp.Parallel, readNote); err != nil {
-			return err
+		op.Refresh(ctx)
+		if !r.formed {
+			r.survivor.MarkStopped() // k0s responds, although its API server can't work
 		}
-		d, err := diagnose(ctx, cp, hosts, time.Now())
-		if err != nil {
-			return err
+		for _, m := range hosts {
+			if !m.Inspected {
+				return m.Problem
+			}
 		}
+		d := situationOf(op.Snapshot, hosts)
 		if d.working() {
 			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run `kubectl ha-status`")
 		}

@@ -49,7 +49,8 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	op := operation.New(&o.Options, commandName, settings, connect)
 	defer op.Close()
 	op.ControlPlane.Patience = o.Timeout
-	op.Identify(ctx)
+	op.Inspect(ctx)
+	op.LoadBalancer.Locate(ctx, op.ControlPlane)
 	var compared *health.Settings
 	var comparing sync.WaitGroup
 	if o.File != "" {

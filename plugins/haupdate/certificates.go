@@ -41,7 +41,7 @@ func withoutCertificates(s *health.Snapshot) []string {
 // it may only get a quorum after the next restart. Until then, the others keep theirs over old connections.
 func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
 	unaffected := func(m *controlplane.Controller) bool { return !slices.Contains(names, m.Name()) }
-	expired := slices.DeleteFunc(slices.Clone(cp.Controllers), unaffected)
+	expired := slices.DeleteFunc(slices.Clone(cp.Controllers()), unaffected)
 	var lines []string
 	changes := map[*controlplane.Controller]step.Step{}
 	for _, m := range expired {
@@ -80,12 +80,12 @@ func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
 func checkServing(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
 	expired []*controlplane.Controller) error {
 	serves := func(c *controlplane.Controller) bool { return !slices.Contains(expired, c) && c.Ready(ctx) == nil }
-	if !slices.ContainsFunc(cp.Controllers, serves) || !machine.CompletesHandshake(ctx, m.Conn, peerPort(m)) {
+	if !slices.ContainsFunc(cp.Controllers(), serves) || !machine.CompletesHandshake(ctx, m.Conn, peerPort(m)) {
 		return nil
 	}
 	var down []string
 	voters := 0
-	for _, c := range slices.Concat(cp.Controllers, cp.Unreachable) {
+	for _, c := range slices.Concat(cp.Controllers(), cp.Unreachable()) {
 		if c.Inspected && !c.EtcdData {
 			continue
 		}

@@ -23,7 +23,7 @@ import (
 func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	lb.TolerateFailed(ctx)
-	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(ctx), lb.CheckConfigured())); err != nil {
+	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot), lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
 	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(cp, op.Workers)...)
@@ -40,9 +40,6 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	if len(d.Dynamic.Fields) > 0 {
 		u := d.Controllers[0]
 		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields), checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
-	}
-	if ctx.Err() != nil {
-		return nil, ctx.Err()
 	}
 	return d, op.Preflight(ctx, problems)
 }

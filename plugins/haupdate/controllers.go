@@ -3,12 +3,10 @@ package haupdate
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -87,55 +85,4 @@ func inOrder(updates []*drift.Update, leader *controlplane.Controller) []*drift.
 		return 3
 	}
 	return slices.SortedStableFunc(slices.Values(updates), func(a, b *drift.Update) int { return order(a) - order(b) })
-}
-
-// reviveAPI makes the API work again if it's down because an update was interrupted. That happens if the control plane can't tolerate a
-// failure. The steps then repeat the update.
-func reviveAPI(ctx context.Context, cp *controlplane.ControlPlane) error {
-	if i := slices.IndexFunc(cp.Controllers, func(m *controlplane.Controller) bool { return m.Running() && m.Ready(ctx) == nil }); i >= 0 {
-		cp.SetSeed(cp.Controllers[i])
-		return nil
-	}
-	unlock, err := cp.Lock(ctx) // the update may still be running
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	return machine.Each(ctx, cp.Controllers, 1, func(ctx context.Context, m *controlplane.Controller) error {
-		service, err := m.K0s.Service(ctx, m.ServiceName())
-		if err != nil || !service.Interrupted {
-			return err
-		}
-		if err := revive(ctx, cp, m); err != nil {
-			return err
-		}
-		m.Facts.K0sVersion = m.Status().Version
-		return m.ReadConfig(ctx)
-	})
-}
-
-// revive starts a controller with its former settings. If it has to keep the new k0s, which doesn't work with them, it tries
-// those in the cluster file. The user may have corrected them.
-func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
-	cp.Report.Info("the API is down after an interrupted update: restoring the former settings of " + m.Name())
-	if err := m.Stop(ctx); err != nil { // otherwise, a new etcd could upgrade its data while the old binary returns
-		return err
-	}
-	upgraded, err := m.K0s.RestoreFormer(ctx, m.ServiceName())
-	if err != nil {
-		return err
-	}
-	if err = cp.RestartBroken(m, step.Step{}).Run(ctx, cp.Report); err == nil || !upgraded || ctx.Err() != nil {
-		return err
-	}
-	cause, _, _ := strings.Cut(err.Error(), "\n")
-	cp.Report.Info(cause + ": trying the settings in the cluster file")
-	desired := cp.DesiredConfig(m)
-	if err := checkFields(desired.Changes(m.Config, nil)); err != nil {
-		return err
-	}
-	if err := m.K0s.Reinstall(ctx, m.Installation("", cp.InstallFlags(m)...)); err != nil {
-		return err
-	}
-	return cp.RestartBroken(m, step.Step{Run: m.ChangeConfig(desired).Run}).Run(ctx, cp.Report)
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -31,22 +30,22 @@ type relocation struct {
 	moves []controlplane.Move
 }
 
-// findMoves compares each host with the etcd member that it has the data of. It changes nothing.
-func findMoves(ctx context.Context, cp *controlplane.ControlPlane, state etcd.State) *relocation {
+// findMoves compares each host with the etcd member that it has the data of.
+func findMoves(cp *controlplane.ControlPlane, state etcd.State) *relocation {
 	r := &relocation{cp: cp}
 	var current etcd.View // the lists of members without a quorum can be outdated
 	for _, view := range state.Views {
-		if hasQuorum(view) {
+		if view.HasQuorum() {
 			current = view
 		}
 	}
-	for _, m := range cp.Controllers {
-		view, responds := state.Views[m.MemberID()]
-		if !responds && m.EtcdData {
-			view, _ = m.StoredView(ctx) // other checks report a host without readable data
+	for _, m := range cp.Controllers() {
+		view := state.Views[m.Seen.MemberID]
+		if m.Seen.Stored != nil {
+			view = *m.Seen.Stored
 		}
 		list := view
-		if hasQuorum(current) {
+		if current.HasQuorum() {
 			list = current
 		}
 		move, moved := m.Moved(view.Status.ID, list.Members)
@@ -57,15 +56,11 @@ func findMoves(ctx context.Context, cp *controlplane.ControlPlane, state etcd.St
 	return r
 }
 
-func hasQuorum(view etcd.View) bool {
-	return !view.Status.Learner && view.Status.Leader != 0 && view.ReadErr == nil
-}
-
 // plan returns the repair that moves the controllers. Other controllers can be down, as long as etcd has its quorum.
 func (r *relocation) plan(ctx context.Context, op *operation.Operation, s *health.Snapshot) (*repair, error) {
 	if problems := r.check(ctx, op); len(problems) > 0 {
 		if !s.Etcd.HasQuorum() || len(health.Diagnose(s).Findings.With(health.AddressWrong)) > 0 {
-			return nil, cmp.Or(op.Admit(ctx, s), op.Preflight(ctx, problems)) // in the words of ha-status
+			return nil, cmp.Or(op.Admit(ctx), op.Preflight(ctx, problems)) // in the words of ha-status
 		}
 		return nil, op.Preflight(ctx, problems)
 	}
@@ -91,13 +86,11 @@ func (r *relocation) check(ctx context.Context, op *operation.Operation) []error
 	if problems := cp.CheckMoves(ctx, r.moves); len(problems) > 0 {
 		return problems
 	}
-	if r.chooseSeed(ctx) != nil {
+	r.chooseSeed(op.Snapshot.Etcd)
+	members, noQuorum := cp.Members(op.Snapshot)
+	if len(noQuorum) > 0 {
 		return []error{fmt.Errorf("can't move %s, because etcd has no quorum: run `%s`", r,
 			op.Options.WithClusterFlags("kubectl ha-recover"))}
-	}
-	members, err := cp.RunningMembers(ctx)
-	if err != nil {
-		return []error{cp.Seed.At(err)}
 	}
 	var wanted []*config.HostEntry
 	var problems []error
@@ -111,33 +104,15 @@ func (r *relocation) check(ctx context.Context, op *operation.Operation) []error
 	return append(problems, lb.Check(ctx, cp.CA(), nil, nil)...)
 }
 
-// electionTimeout is how long the others may take to elect a leader, because the former one may just have moved.
-const electionTimeout = 15 * time.Second
-
-// chooseSeed chooses a controller whose etcd member has a quorum. If possible, it's one that hasn't moved.
-func (r *relocation) chooseSeed(ctx context.Context) error {
-	var moved, others []*controlplane.Controller
-	for _, m := range r.cp.Controllers {
-		if slices.ContainsFunc(r.moves, func(v controlplane.Move) bool { return v.Controller == m }) {
-			moved = append(moved, m)
-		} else {
-			others = append(others, m)
+// chooseSeed prefers a controller that hasn't moved, if its etcd member has a quorum.
+func (r *relocation) chooseSeed(state etcd.State) {
+	for _, m := range r.cp.Controllers() {
+		moved := slices.ContainsFunc(r.moves, func(v controlplane.Move) bool { return v.Controller == m })
+		if !moved && state.Views[m.Seen.MemberID].HasQuorum() {
+			r.cp.SetSeed(m)
+			return
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(electionTimeout, r.cp.Timeout))
-	defer cancel()
-	return kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
-		for _, group := range [][]*controlplane.Controller{others, moved} {
-			state, _, _ := r.cp.Ask(ctx, group)
-			for _, m := range group {
-				if hasQuorum(state.Views[m.MemberID()]) {
-					r.cp.SetSeed(m)
-					return nil
-				}
-			}
-		}
-		return errors.New("etcd has no quorum")
-	})
 }
 
 // checkAddress returns an error if etcd can't use the host's new address.
@@ -200,14 +175,14 @@ func (r *relocation) moveMembers(title string) step.Step {
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
-			_, clients, err := r.cp.Ask(ctx, []*controlplane.Controller{r.cp.Seed})
+			client, err := r.cp.Seed.Etcd(ctx)
 			if err != nil {
 				return err
 			}
 			ctx, cancel := r.cp.WithTimeout(ctx)
 			defer cancel()
 			for _, change := range peerChanges(r.moves) {
-				if err := clients[r.cp.Seed.MemberID()].SetPeer(ctx, change.member, change.peer); err != nil {
+				if err := client.SetPeer(ctx, change.member, change.peer); err != nil {
 					return err
 				}
 			}
@@ -215,7 +190,7 @@ func (r *relocation) moveMembers(title string) step.Step {
 			if err != nil {
 				return err
 			}
-			return errors.Join(r.cp.CompareMembers(ctx, members)...)
+			return errors.Join(r.cp.CompareMembers(members)...)
 		},
 	}
 }
@@ -268,7 +243,7 @@ func (r *relocation) restart(ctx context.Context, v controlplane.Move) error {
 	write := step.Step{Run: func(ctx context.Context) error { return cp.WriteAddress(ctx, v.Controller) }}
 	restart := cp.RestartBroken(v.Controller, write)
 	restart.Check = func(ctx context.Context) error {
-		state, _, _ := cp.Ask(ctx, cp.Controllers)
+		state, _, _ := cp.Ask(ctx, cp.Controllers())
 		return checkStop(state, v.Member)
 	}
 	restart.Offline = step.Step{Title: "stopping k0s", Run: func(ctx context.Context) error {

@@ -82,8 +82,7 @@ func TestFindAndCheckMoves(t *testing.T) {
 			}
 			client, dynamic := kubetest.New()
 			op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
-			state, _, _ := op.ControlPlane.Ask(t.Context(), op.ControlPlane.Controllers)
-			r := findMoves(t.Context(), op.ControlPlane, state)
+			r := findMoves(op.ControlPlane, op.Snapshot.Etcd)
 			if c.problem != "" {
 				if err := errors.Join(r.check(t.Context(), op)...); !strings.Contains(fmt.Sprint(err), c.problem) {
 					t.Errorf("got %v", err)

@@ -65,10 +65,9 @@ func (o *Options) runOnce(ctx context.Context, done []*repair) (*repair, error) 
 		return nil, err
 	}
 	defer op.Close()
-	s := op.Settle(ctx, op.ObserveControllers(ctx))
-	r, err := planRepair(ctx, op, s, o.Restart)
+	r, err := planRepair(ctx, op, o.Restart)
 	if r == nil && err == nil {
-		err = op.Admit(ctx, s)
+		r, err = reviveAPI(op.ControlPlane), op.Admit(ctx)
 	}
 	switch {
 	case err != nil:
@@ -96,11 +95,6 @@ func ask(op *operation.Operation, plan string) func(context.Context, *cli.Confir
 
 // update applies the cluster file to a control plane that needs no repair.
 func (o *Options) update(ctx context.Context, op *operation.Operation, repairs []*repair) error {
-	if o.DryRun == "none" {
-		if err := reviveAPI(ctx, op.ControlPlane); err != nil {
-			return err
-		}
-	}
 	d, err := check(ctx, op)
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 func raiseQuota(ctx context.Context, op *operation.Operation, s etcd.State) (*repair, error) {
 	cp := op.ControlPlane
 	quota := quotaIn(cp.File.Cluster.K0s.Config)
-	problems := slices.Concat(cp.Problems(), cp.CompareMembers(ctx, s.Members), machine.Problems(checkQuota(s, quota)))
+	problems := slices.Concat(cp.Problems(), cp.CompareMembers(s.Members), machine.Problems(checkQuota(s, quota)))
 	for _, unlisted := range cp.Unlisted {
 		problems = append(problems, fmt.Errorf("controller %s needs the new quota, too: add %s to the cluster file",
 			unlisted.Name, unlisted.Address))
@@ -32,7 +32,7 @@ func raiseQuota(ctx context.Context, op *operation.Operation, s etcd.State) (*re
 	var restarts []*controlplane.Controller
 	var lines []string
 	changes := map[*controlplane.Controller]step.Step{}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		member, _ := etcd.ByAddress(s.Members, m.Address)
 		change, changed := withSettings(cp, m, config.EtcdQuotaField, "spec.storage.etcd.rawArgs")
 		if m.Voter && (len(changed) > 0 || s.Views[member.ID].Status.DBQuota != quota) {
@@ -95,7 +95,7 @@ func checkQuota(s etcd.State, quota int64) error {
 func disarm(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{ID: "disarm-alarm", Title: title, Run: func(ctx context.Context) error {
 		return cp.Await(ctx, "etcd has no alarm", func(ctx context.Context) error {
-			s, clients, _ := cp.Ask(ctx, cp.Controllers) // CanDisarm reports the members that it needs
+			s, clients, _ := cp.Ask(ctx, cp.Controllers()) // CanDisarm reports the members that it needs
 			if err := etcd.CanDisarm(s); err != nil || !s.Full() {
 				return err
 			}

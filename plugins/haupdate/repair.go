@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -23,14 +22,15 @@ type repair struct {
 func (r *repair) repeats(earlier *repair) bool { return slices.Equal(r.renews, earlier.renews) }
 
 // planRepair returns the first repair that the control plane needs, or nil.
-func planRepair(ctx context.Context, op *operation.Operation, s *health.Snapshot, restart bool) (*repair, error) {
-	if slices.ContainsFunc(op.ControlPlane.Controllers, (*controlplane.Controller).Isolated) {
+func planRepair(ctx context.Context, op *operation.Operation, restart bool) (*repair, error) {
+	s := op.Snapshot
+	if slices.ContainsFunc(op.ControlPlane.Controllers(), (*controlplane.Controller).Isolated) {
 		return nil, nil // the update refuses, too
 	}
 	if names := withoutCertificates(s); restart && len(names) > 0 {
 		return renewExpired(op.ControlPlane, names), nil
 	}
-	if r := findMoves(ctx, op.ControlPlane, s.Etcd); len(r.moves) > 0 {
+	if r := findMoves(op.ControlPlane, s.Etcd); len(r.moves) > 0 {
 		return r.plan(ctx, op, s)
 	}
 	if s.Etcd.Full() {

@@ -5,18 +5,16 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
 func TestNoRepairStartsAnIsolatedMember(t *testing.T) {
-	isolated := &controlplane.Controller{Note: &k0s.Note{Isolated: true, Unchanged: true}}
-	op := &operation.Operation{ControlPlane: &controlplane.ControlPlane{Controllers: []*controlplane.Controller{isolated}}}
-	full := etcd.Status{ID: 1, Alarms: []etcd.Alarm{{Member: 1, Type: etcd.NoSpace}}}
-	s := &health.Snapshot{Etcd: etcd.NewState([]etcd.View{{Status: full}})}
-	if r, err := planRepair(t.Context(), op, s, true); r != nil || err != nil {
+	w, e := movedCluster(t, cp1, cp2, cp3)
+	e.Alarms = []etcd.Alarm{{Member: 1, Type: etcd.NoSpace}}
+	op := operationtest.New(t, w, e, nil)
+	op.ControlPlane.Controllers()[0].Note = &k0s.Note{Isolated: true, Unchanged: true}
+	if r, err := planRepair(t.Context(), op, true); r != nil || err != nil {
 		t.Errorf("got %+v, %v", r, err)
 	}
 }

@@ -78,7 +78,7 @@ func TestInBatches(t *testing.T) {
 				time.Sleep(time.Second)
 				switch u.Name() {
 				case c.skipped:
-					u.Failure = machinetest.ErrBroken
+					u.Part = machine.Failed
 				case c.broken:
 					return machinetest.ErrBroken
 				}

@@ -21,20 +21,20 @@ func chooseWorkers(op *operation.Operation, d *drift.Drift) {
 	skip := func(problem error) {
 		op.Settings.Report.Warn(fmt.Sprintf("%v: continuing without this worker", problem))
 	}
-	for _, m := range op.UnreachableWorkers() {
-		skip(m.Problem)
-	}
-	op.Workers = slices.DeleteFunc(op.Workers, func(m *machine.Machine) bool {
-		if m.New {
+	for _, m := range op.Workers {
+		switch {
+		case !m.Inspected:
+			skip(m.Problem)
+		case m.New:
 			skip(m.At(errors.New("`kubectl ha-init` hasn't added it yet")))
+			m.Part = machine.Ignored
 		}
-		return m.New
-	})
+	}
 	d.Workers = slices.DeleteFunc(d.Workers, func(u *drift.Update) bool {
 		if !u.Starts() && !u.Service.Interrupted { // someone may be working on the host
 			op.Settings.ContinueWithout(u.Machine, errors.New("k0s isn't running"))
 		}
-		return u.Failure != nil
+		return !u.Works()
 	})
 	if changesWorkerConfig(d) {
 		for _, u := range d.Workers {
@@ -96,16 +96,16 @@ func updateWorkers(title string, cp *controlplane.ControlPlane, workers []*drift
 }
 
 // inBatches calls update for the workers that change, and stops after a batch with an error. Until the new settings work on one worker, each
-// batch only has one. If update sets the worker's Failure, the others continue.
+// batch only has one. If update continues without a worker, the others continue.
 func inBatches(ctx context.Context, workers []*drift.Update, update func(context.Context, *drift.Update) error) error {
-	rest := slices.DeleteFunc(drift.Changed(workers), func(u *drift.Update) bool { return u.Failure != nil })
+	rest := slices.DeleteFunc(drift.Changed(workers), func(u *drift.Update) bool { return u.Part == machine.Failed })
 	for size := 1; len(rest) > 0; {
 		batch := rest[:min(size, len(rest))]
 		rest = rest[len(batch):]
 		if err := host.Each(ctx, batch, 0, update); err != nil {
 			return withRest(err, rest)
 		}
-		if batch[0].Failure == nil {
+		if batch[0].Part != machine.Failed {
 			size = batchSize(len(workers))
 		}
 	}

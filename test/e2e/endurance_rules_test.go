@@ -206,7 +206,11 @@ func (r *round) findLeftoverObjects(ctx context.Context) error {
 			return fmt.Errorf("the Secret %s", token.Name)
 		}
 	}
-	return r.api().CheckOperation(ctx, func(string) bool { return false })
+	lease, err := r.api().Operation(ctx, func(string) bool { return false })
+	if lease.Held != nil {
+		return lease.Held
+	}
+	return err
 }
 
 // findLeftoversOnHosts looks for locks, tokens and temporary files. Hosts that aren't controllers must not run k0s.

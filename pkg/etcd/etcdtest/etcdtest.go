@@ -130,15 +130,6 @@ func (p *Client) Members(context.Context) ([]etcd.Member, error) {
 	return p.cluster.List(), p.cluster.Err
 }
 
-// Alarms lists the active alarms.
-func (p *Client) Alarms(context.Context) ([]string, error) {
-	var texts []string
-	for _, a := range p.cluster.Alarms {
-		texts = append(texts, a.String())
-	}
-	return texts, p.cluster.Err
-}
-
 // View returns the member's view.
 func (p *Client) View(context.Context) (etcd.View, error) {
 	c := p.cluster

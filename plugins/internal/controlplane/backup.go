@@ -97,7 +97,7 @@ func (cp *ControlPlane) backupTimers(ctx context.Context, wanted *k0s.BackupSche
 		}
 	}
 	var all []*backupTimer
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if m.Facts.InitSystem == "systemd" {
 			all = append(all, &backupTimer{Controller: m})
 		}
@@ -199,7 +199,7 @@ func TakeBackups(title string, cp *ControlPlane, wanted k0s.BackupSchedule) step
 func UnscheduleBackups(title string, cp *ControlPlane) step.Step {
 	scheduled := func(ctx context.Context) ([]*Controller, error) {
 		var list []*Controller
-		for _, m := range cp.Controllers {
+		for _, m := range cp.Controllers() {
 			s, err := m.K0s.BackupSchedule(ctx)
 			if err != nil {
 				return nil, m.At(err)

@@ -55,7 +55,7 @@ func runStep(t *testing.T, s step.Step) string {
 func schedules(t *testing.T, cp *ControlPlane) string {
 	t.Helper()
 	var all []string
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		s, err := m.K0s.BackupSchedule(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -76,13 +76,13 @@ func TestScheduledBackups(t *testing.T) {
 	withTimers(w)
 	api := apiWith(slices.Concat(kubetest.Controller("cp1", "10.10.0.2", "a1"), kubetest.Controller("cp2", "10.10.1.2", "b2"))...)
 	cp := inspect(t, w, etcdtest.New(), api)
-	all := cp.Controllers
+	all := cp.Controllers()
 	join := ScheduleBackups("", cp, nil)
 	if reason := runStep(t, join); reason != "no backups are scheduled" {
 		t.Errorf("got %q", reason)
 	}
 
-	cp.Controllers = all[:2]
+	only(cp, all[:2]...)
 	every := k0s.BackupSchedule{Every: 12 * time.Hour, Keep: 5, Copy: `cp "$BACKUP" /mnt`}
 	lines, err := ScheduleBackups("", cp, &every).Detail(t.Context())
 	want := "cp1: back up at 00:00, 12:00 UTC, and keep 5 backups; then run a copy command\n" +
@@ -101,7 +101,7 @@ func TestScheduledBackups(t *testing.T) {
 		}
 	}
 
-	cp.Controllers = all
+	only(cp, all...)
 	if reason := runStep(t, join); reason != "" {
 		t.Errorf("got %q", reason)
 	}
@@ -132,10 +132,10 @@ func TestReplacementGetsTheSchedule(t *testing.T) {
 	w.Hosts["10.10.2.2"].State.InitSystem = "openrc"
 	withTimers(w)
 	cp := inspect(t, w, etcdtest.New(), nil)
-	all := cp.Controllers
-	cp.Controllers = all[:1]
+	all := cp.Controllers()
+	only(cp, all[:1]...)
 	runStep(t, ScheduleBackups("", cp, &k0s.BackupSchedule{Every: time.Hour, Keep: 1}))
-	cp.Controllers = all[1:]
+	only(cp, all[1:]...)
 	runStep(t, ScheduleBackups("", cp, nil))
 	if got := schedules(t, cp); got != "cp2 00:00 01:00 02:00 03:00 04:00 05:00 06:00 07:00 08:00 09:00 10:00 11:00 12:00 13:00 14:00 "+
 		"15:00 16:00 17:00 18:00 19:00 20:00 21:00 22:00 23:00, cp3 none" {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
-	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -23,7 +23,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 	problem := func(m *Controller, format string, args ...any) {
 		problems = append(problems, fmt.Errorf("%s: "+format, append([]any{m.Conn.Name()}, args...)...))
 	}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		switch {
 		case m.Running() && m.Status().SingleNode:
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
@@ -54,56 +54,55 @@ func ToValue(value string) string {
 	return " to " + value
 }
 
-// Check returns the reasons why a running control plane can't be changed now. It also finds out which controllers are members. If
-// k0s isn't running on the seed, it does nothing.
-func (cp *ControlPlane) Check(ctx context.Context) []error {
+// Members returns the seed's list of etcd members from a snapshot, or the reasons why it has none that's up to date.
+func (cp *ControlPlane) Members(s *health.Snapshot) ([]etcd.Member, []error) {
+	if cp.Seed != nil {
+		if view := s.Etcd.Views[cp.Seed.Seen.MemberID]; view.HasQuorum() {
+			return view.Members, nil
+		}
+	}
+	return nil, cp.NoQuorum(s)
+}
+
+// NoQuorum returns why etcd has no quorum, or why that's unknown.
+func (cp *ControlPlane) NoQuorum(s *health.Snapshot) []error {
+	if cp.Seed == nil {
+		return cp.Problems()
+	}
+	return health.NoQuorum(s)
+}
+
+// Check returns the reasons why ha-init can't change a running control plane now. It also finds out which controllers
+// are members. If k0s isn't running on the seed, it does nothing.
+func (cp *ControlPlane) Check(s *health.Snapshot) []error {
 	if !cp.Existed() || !cp.Seed.Running() {
 		return nil
 	}
-	members, err := cp.awaitMembers(ctx)
-	if err != nil {
-		return []error{cp.Seed.At(err)}
-	}
-	problems := cp.CompareMembers(ctx, members)
-	problems = append(problems, cp.checkUnlisted(ctx)...)
-	complete := !slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return !m.Voter })
-	if complete || len(problems) > 0 {
+	members, problems := cp.Members(s)
+	if len(problems) > 0 {
 		return problems
 	}
-	problems = append(problems, cp.checkPeers()...)
-	if err := cp.api.kube.CheckUpgrade(ctx); err != nil {
-		problems = append(problems, cp.Seed.At(err))
-	}
-	alarms, err := cp.api.etcd.Alarms(ctx)
-	if err != nil {
-		return append(problems, cp.Seed.At(err))
+	problems = append(cp.CompareMembers(members), cp.checkUnlisted(s, members)...)
+	if len(cp.nonVoters()) == 0 || len(problems) > 0 {
+		return problems
 	}
 	// This run completes the joins of controllers in the file, so these members aren't a problem.
 	others := slices.DeleteFunc(slices.Clone(members), func(member etcd.Member) bool {
 		m := cp.controllerAt(member)
 		return m != nil && !m.Voter
 	})
-	for _, problem := range machine.Problems(etcd.CanAdd(others, alarms)) {
-		problems = append(problems, cp.Seed.At(problem))
-	}
-	return problems
+	err := errors.Join(s.Objects.CheckUpgrade(), etcd.CanAdd(others, s.Etcd.AlarmTexts()))
+	return append(cp.checkPeers(), machine.Problems(err)...)
 }
 
-// awaitMembers returns the etcd members of a control plane that may still be starting.
-func (cp *ControlPlane) awaitMembers(ctx context.Context) (members []etcd.Member, err error) {
-	err = cp.AwaitStart(ctx, "etcd responds", func(ctx context.Context) (err error) {
-		members, err = cp.EtcdMembers(ctx)
-		return err
-	})
-	if err != nil {
-		return nil, fmt.Errorf("%w: bring the failed controllers back first", err)
-	}
-	return members, nil
+// nonVoters returns the controllers that still have to join.
+func (cp *ControlPlane) nonVoters() []*Controller {
+	return machine.Filter(cp.Controllers(), func(m *Controller) bool { return !m.Voter })
 }
 
 // MarkVoters sets Controller.Voter.
 func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		member, found := etcd.ByAddress(members, m.Address)
 		m.Voter = found && !member.Idle()
 	}
@@ -111,17 +110,17 @@ func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
 
 // CompareMembers compares etcd's members with the controllers in the file. It sets Controller.Voter and cp.Unlisted, and returns an
 // error for each host that doesn't match its etcd member.
-func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Member) []error {
+func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
 	var problems []error
 	cp.MarkVoters(members)
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		_, found := etcd.ByAddress(members, m.Address)
 		if m.Voter && m.Running() && m.CA == cp.Seed.CA {
 			m.ControllerVersion = m.Status().Version
 		}
 		other, known := memberNamed(members, m.Name())
 		if !found && !known && m.EtcdData {
-			other, known = cp.ownMember(ctx, m, members) // the host was renamed
+			other, known = etcd.State{Members: members}.Member(m.member) // the host was renamed
 		}
 		switch {
 		case found:
@@ -153,33 +152,20 @@ func (cp *ControlPlane) CompareMembers(ctx context.Context, members []etcd.Membe
 	return problems
 }
 
-// ownMember asks the etcd on the host which member it is.
-func (cp *ControlPlane) ownMember(ctx context.Context, m *Controller, members []etcd.Member) (etcd.Member, bool) {
-	view, err := cp.ask(ctx, m)
-	if err != nil {
-		return etcd.Member{}, false
-	}
-	return etcd.State{Members: members}.Member(view.Status.ID)
-}
-
-// checkUnlisted returns an error for each unreachable controller that isn't in the file. These controllers keep receiving traffic and
+// checkUnlisted returns why members that steps don't work on don't serve clients. They keep receiving traffic, and
 // count toward etcd's quorum.
-func (cp *ControlPlane) checkUnlisted(ctx context.Context) []error {
-	return machine.Problems(host.Each(ctx, cp.Unlisted, cp.Parallel, func(ctx context.Context, s haproxy.BackendServer) error {
-		if slices.ContainsFunc(cp.Unreachable, func(m *Controller) bool { return m.apiReady && slices.Contains(m.addresses(), s.Address) }) {
-			return nil
+func (cp *ControlPlane) checkUnlisted(s *health.Snapshot, members []etcd.Member) []error {
+	var problems []error
+	for _, server := range cp.Unlisted {
+		member, _ := etcd.ByAddress(members, server.Address)
+		causes := health.NotServing(s, member)
+		if c, _ := s.ControllerOf(member); len(causes) == 0 && !c.Listed {
+			cp.Report.Warn(fmt.Sprintf("controller %s (%s) isn't in the cluster file: it keeps receiving traffic, but "+
+				"this command doesn't manage it", server.Name, server.Address))
 		}
-		ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
-		defer cancel()
-		conn, err := cp.Seed.Conn.DialContext(ctx, "tcp", cp.APIServerAt(s.Address))
-		if err != nil {
-			return fmt.Errorf("controller %s (%s) isn't in the cluster file and doesn't respond: bring it back, or remove it "+
-				"with `kubectl ha-eject %s` (%w)", s.Name, s.Address, s.Address, err)
-		}
-		cp.Report.Warn(fmt.Sprintf("controller %s (%s) isn't in the cluster file: it keeps receiving traffic, but this command "+
-			"doesn't manage it", s.Name, s.Address))
-		return conn.Close()
-	}))
+		problems = append(problems, causes...)
+	}
+	return problems
 }
 
 // APIServerAt returns the address and port of a controller's API server.
@@ -200,7 +186,7 @@ func peerAddress(member etcd.Member) (netip.Addr, error) {
 }
 
 func (cp *ControlPlane) controllerAt(member etcd.Member) *Controller {
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if member.HasAddress(m.Address) {
 			return m
 		}

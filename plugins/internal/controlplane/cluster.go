@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -20,7 +19,7 @@ import (
 func (cp *ControlPlane) reference() *Controller {
 	var best *Controller
 	count := map[string]int{}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if count[m.CA]++; m.BelongsToCluster() && (best == nil || count[m.CA] > count[best.CA]) {
 			best = m
 		}
@@ -42,7 +41,7 @@ func (cp *ControlPlane) isForeign(m *Controller) bool {
 }
 
 func (cp *ControlPlane) foreign() []*Controller {
-	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool { return !cp.isForeign(m) })
+	return machine.Filter(cp.Controllers(), cp.isForeign)
 }
 
 // CheckCluster returns a cli.RefusedError if the controllers belong to different clusters. It doesn't say which host is
@@ -60,7 +59,7 @@ func (cp *ControlPlane) CheckCluster() error {
 // foreign cluster even if no other controller is reachable, because that cluster has another address than lb.
 func (cp *ControlPlane) CheckHosts(lb *config.LoadBalancer) []error {
 	var problems []error
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if err := m.checkRole(); err != nil {
 			problems = append(problems, m.At(err))
 		}
@@ -92,7 +91,7 @@ func (cp *ControlPlane) checkAddress(lb *config.LoadBalancer) error {
 	switch {
 	case lb.Address == "" || lb.Internal(): // with k0s's own load balancing, externalAddress can be a DNS name
 		return nil
-	case external == "" && len(cp.Controllers) == 1 && len(cp.Unreachable) > 0 && cp.Seed.Config != nil:
+	case external == "" && len(cp.Controllers()) == 1 && len(cp.Unreachable()) > 0 && cp.Seed.Config != nil:
 		return fmt.Errorf("it doesn't use the load balancer %s, and no other controller is reachable, so it may belong to "+
 			"another cluster: correct its entry, or use a cluster file with only this host", lb.Address)
 	case external == "" || config.SameAddress(external, lb.Address) || lb.HasHost(external) || cp.HasAddress(external):
@@ -106,7 +105,7 @@ func (cp *ControlPlane) checkAddress(lb *config.LoadBalancer) error {
 // EndRecovery deletes the notes of a recovery or restore. Call it once all controllers work, because then there's nothing
 // left to continue. It also lets k0s start at boot again. Errors are only warnings, because such notes are void.
 func (cp *ControlPlane) EndRecovery(ctx context.Context) {
-	err := machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+	err := machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m.Note == nil {
 			return nil
 		}

@@ -80,7 +80,7 @@ func (cp *ControlPlane) MissingExternalAddress() []*Controller {
 		return nil
 	}
 	var hosts []*Controller
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if m.New || !cp.isMember(m) {
 			continue
 		}

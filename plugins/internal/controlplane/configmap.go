@@ -71,11 +71,11 @@ func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving
 	}
 	members = slices.DeleteFunc(members, func(m etcd.Member) bool { return m.Idle() || m.In(leaving) })
 	remains := func(h *config.HostEntry) bool {
-		return slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return m.Address.String() == h.Address() }) ||
+		return slices.ContainsFunc(cp.Controllers(), func(m *Controller) bool { return m.Address.String() == h.Address() }) ||
 			slices.ContainsFunc(members, func(m etcd.Member) bool { return m.PeerHost() == h.Address() })
 	}
 	var hosts []*config.HostEntry
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		h := *m.Entry
 		h.PrivateAddress, h.PrivateInterface = "", ""
 		if address := m.Address.String(); h.Address() != address {
@@ -83,7 +83,7 @@ func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving
 		}
 		hosts = append(hosts, &h)
 	}
-	for _, m := range cp.Unreachable {
+	for _, m := range cp.Unreachable() {
 		hosts = append(hosts, m.Entry)
 	}
 	if known, err := config.ParseConfigMap(ConfigMap, []byte(before)); err == nil { // an invalid one is replaced

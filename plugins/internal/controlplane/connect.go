@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -46,7 +45,6 @@ func ConnectThrough(connect machine.ConnectFunc) Connectors {
 // Etcd talks to one etcd member: an *etcd.Client, or a fake in tests.
 type Etcd interface {
 	Members(ctx context.Context) ([]etcd.Member, error)
-	Alarms(ctx context.Context) ([]string, error)
 	View(ctx context.Context) (etcd.View, error)
 	Promote(ctx context.Context, member etcd.Member) error
 	Remove(ctx context.Context, member etcd.Member) error
@@ -61,11 +59,10 @@ type Etcd interface {
 	Close() error
 }
 
-// api connects to the seed's API server and etcd member, both through the seed's host.
-type api struct {
-	kube *kube.Cluster
-	etcd Etcd
-	via  *route
+// apiClient is a client for the API server on a host, which can change.
+type apiClient struct {
+	*kube.Cluster
+	via *route
 }
 
 // route connects to the API server on a host, which can change. The admin kubeconfig of one controller works for all of them: the
@@ -89,100 +86,134 @@ func (r *route) redirect(to machine.Conn) {
 	r.host = to
 }
 
+// lazy is a client that connects when it's first needed. Checks that run at the same time share it.
+type lazy[C comparable] struct {
+	mu     sync.Mutex
+	client C
+}
+
+func (l *lazy[C]) get(connect func() (C, error)) (client C, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.client == client {
+		l.client, err = connect()
+	}
+	return l.client, err
+}
+
+// take returns the client if there is one. The next call of get connects again.
+func (l *lazy[C]) take() (client C, found bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	client, l.client = l.client, client
+	return client, client != l.client
+}
+
+func (m *Controller) apiClient(ctx context.Context) (*apiClient, error) {
+	return m.api.get(func() (*apiClient, error) {
+		via := &route{host: m.Conn}
+		k, err := m.connect.API(ctx, m, via.dial)
+		if err != nil {
+			return nil, err
+		}
+		return &apiClient{k, via}, nil
+	})
+}
+
+// API returns a client for the API server on the host.
+func (m *Controller) API(ctx context.Context) (*kube.Cluster, error) {
+	client, err := m.apiClient(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return client.Cluster, nil
+}
+
+// Ready returns an error if the host's API server isn't ready.
+func (m *Controller) Ready(ctx context.Context) error {
+	k, err := m.API(ctx)
+	if err != nil {
+		return err
+	}
+	if err = k.Ready(ctx); err != nil {
+		m.closeAPI() // k0s may write other credentials when it starts
+	}
+	return err
+}
+
+func (m *Controller) closeAPI() {
+	if client, found := m.api.take(); found {
+		client.Close()
+	}
+}
+
+// Etcd returns a client for the etcd member on the host.
+func (m *Controller) Etcd(ctx context.Context) (Etcd, error) {
+	return m.etcd.get(func() (Etcd, error) { return m.connect.Etcd(ctx, m) })
+}
+
+func (m *Controller) closeEtcd() {
+	if client, found := m.etcd.take(); found {
+		_ = client.Close() // closing a lost connection returns an error
+	}
+}
+
+// ask asks the etcd on a host for its view.
+func (cp *ControlPlane) ask(ctx context.Context, m *Controller) (view etcd.View, client Etcd, err error) {
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	if client, err = m.Etcd(ctx); err == nil {
+		view, err = client.View(ctx)
+	}
+	if err != nil {
+		m.closeEtcd() // it would wait longer and longer before it connects again
+		return view, nil, cmp.Or(context.Cause(ctx), err)
+	}
+	return view, client, nil
+}
+
 // ErrNotRunning means that there's no running control plane, as in a dry run for new hosts.
 var ErrNotRunning = errors.New("the control plane isn't running")
 
-// API returns a connection to the seed's API server. If k0s isn't running on the seed, it returns ErrNotRunning.
+func (cp *ControlPlane) running() bool { return cp.Seed != nil && cp.Seed.Running() }
+
+// API returns a client for the seed's API server, which follows the seed to another host. If it isn't connected yet
+// and k0s isn't running on the seed, it returns ErrNotRunning.
 func (cp *ControlPlane) API(ctx context.Context) (*kube.Cluster, error) {
-	if err := cp.open(ctx); err != nil {
+	client, err := cp.api.get(func() (*apiClient, error) {
+		if !cp.running() {
+			return nil, ErrNotRunning
+		}
+		return cp.Seed.apiClient(ctx)
+	})
+	if err != nil {
 		return nil, err
 	}
-	return cp.api.kube, nil
+	return client.Cluster, nil
+}
+
+// redirectAPI makes the client from API use another host. The renewal of the Lease keeps using that client.
+func (cp *ControlPlane) redirectAPI(to *Controller) {
+	if client := cp.api.client; client != nil {
+		cp.Seed.closeAPI() // it may be the same client
+		client.via.redirect(to.Conn)
+		client.Close() // only closes idle connections
+	}
+}
+
+// Etcd returns a client for the seed's etcd member. If k0s isn't running on the seed, it returns ErrNotRunning.
+func (cp *ControlPlane) Etcd(ctx context.Context) (Etcd, error) {
+	if !cp.running() {
+		return nil, ErrNotRunning
+	}
+	return cp.Seed.Etcd(ctx)
 }
 
 // EtcdMembers returns the seed's list of etcd members. If k0s isn't running on the seed, it returns ErrNotRunning.
 func (cp *ControlPlane) EtcdMembers(ctx context.Context) ([]etcd.Member, error) {
-	if err := cp.open(ctx); err != nil {
+	client, err := cp.Etcd(ctx)
+	if err != nil {
 		return nil, err
 	}
-	return cp.api.etcd.Members(ctx)
-}
-
-// open connects to the seed's API server and etcd member, unless it has already done that.
-func (cp *ControlPlane) open(ctx context.Context) error {
-	cp.opening.Lock()
-	defer cp.opening.Unlock()
-	switch {
-	case cp.api != nil:
-		return nil
-	case cp.Seed == nil || !cp.Seed.Running():
-		return ErrNotRunning
-	}
-	via := &route{host: cp.Seed.Conn}
-	var k *kube.Cluster
-	var apiErr error
-	var connecting sync.WaitGroup
-	connecting.Go(func() { k, apiErr = cp.connect.API(ctx, cp.Seed, via.dial) })
-	e, err := cp.connect.Etcd(ctx, cp.Seed)
-	connecting.Wait()
-	if err != nil {
-		return cmp.Or(apiErr, err)
-	}
-	if apiErr != nil {
-		_ = e.Close() // it wasn't used
-		return apiErr
-	}
-	cp.api = &api{kube: k, etcd: e, via: via}
-	return nil
-}
-
-// Preconnect connects to the seed's API server and etcd member, which takes several round trips. It doesn't matter
-// whether that works: the next request tries again.
-func (cp *ControlPlane) Preconnect(ctx context.Context) {
-	ctx, cancel := cp.WithPatience(ctx)
-	defer cancel()
-	if cp.open(ctx) == nil {
-		_ = askAll(ctx, cp.api.kube.Ready, func(ctx context.Context) error {
-			_, err := cp.api.etcd.View(ctx)
-			return err
-		})
-	}
-}
-
-// UseSeed makes another controller the seed. It keeps the API client, because the renewal of the Lease uses it.
-func (cp *ControlPlane) UseSeed(ctx context.Context, seed *Controller) error {
-	if cp.api == nil {
-		cp.SetSeed(seed)
-		return seed.At(cp.open(ctx))
-	}
-	if cp.Seed == seed {
-		return nil
-	}
-	e, err := cp.connect.Etcd(ctx, seed)
-	if err != nil {
-		return seed.At(err)
-	}
-	kept := *cp.api
-	cp.SetSeed(seed)
-	cp.api, kept.etcd = &kept, e
-	cp.api.via.redirect(seed.Conn)
-	cp.api.kube.Close() // only closes idle connections
-	return nil
-}
-
-// etcdTimeout limits how long a member may take to respond before it counts as unreachable.
-const etcdTimeout = 5 * time.Second
-
-// ask asks the etcd on a host for its view.
-func (cp *ControlPlane) ask(ctx context.Context, m *Controller) (etcd.View, error) {
-	return etcd.Ask(ctx, cp.Patience, &m.etcd, func(ctx context.Context) (Etcd, error) { return cp.connect.Etcd(ctx, m) })
-}
-
-func (m *Controller) closeEtcd() error {
-	if m.etcd == nil {
-		return nil
-	}
-	err := m.etcd.Close()
-	m.etcd = nil
-	return err
+	return client.Members(ctx)
 }

@@ -9,10 +9,12 @@ import (
 	"io/fs"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -22,52 +24,46 @@ import (
 // Controller is a host with the role controller or controller+worker.
 type Controller struct {
 	*machine.Machine
-	Config   config.Object // its k0s.yaml; nil if there is none
-	EtcdData bool          // it has an etcd database
-	Voter    bool          // it's a voting member of etcd
-	Note     *k0s.Note     // from an interrupted recovery or restore; nil if there's none
+	Config   config.Object     // its k0s.yaml; nil if there is none
+	EtcdData bool              // it has an etcd database
+	Voter    bool              // it's a voting member of etcd
+	Note     *k0s.Note         // from an interrupted recovery or restore; nil if there's none
+	Seen     health.Controller // its part of the latest snapshot
 
-	configErr error         // why its k0s.yaml is invalid
-	wanted    config.K0s    // from the cluster file
-	apiReady  bool          // its API server is ready, although the host is unreachable
-	leftOut   bool          // it isn't part of this run
-	leftover  bool          // a failed join left its data and its token there
-	newcomer  bool          // it joins as a new member, with a token
-	etcd      Etcd          // client for its etcd member; nil until it's needed
-	member    uint64        // etcd member ID that its etcd reported; 0 until then
-	asked     chan struct{} // closed when k0s has responded or timed out; nil if it wasn't asked
-	answer    *k0s.Status   // nil if k0s didn't respond; read it through Status
+	configErr error      // why its k0s.yaml is invalid
+	wanted    config.K0s // from the cluster file
+	leftover  bool       // a failed join left its data and its token there
+	newcomer  bool       // it joins as a new member, with a token
+	member    uint64     // ID of its etcd member, from etcd or its files; 0 until then
+
+	connect Connectors
+	api     lazy[*apiClient]
+	etcd    lazy[Etcd]
+	status  func() *k0s.Status // see Status
 }
 
-func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc, inspectRole func(*Controller, context.Context) error) {
+func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc) {
 	m.Inspect(ctx, connect, func(ctx context.Context) error {
-		err := inspectRole(m, ctx)
+		m.status = m.askStatus(ctx)
+		err := m.identify(ctx)
 		m.New = m.CA == "" && !m.Running()
 		return err
 	})
 }
 
-// inspectK0s sends all requests at the same time, because each one takes a while if the host is far away.
-func (m *Controller) inspectK0s(ctx context.Context) error {
-	if m.Facts.K0sVersion != "" && m.Active() {
-		m.askStatus(ctx)
-	}
-	return m.identify(ctx)
-}
-
 // identify finds out which cluster the host belongs to, its address there, its configuration, and what data it has.
+// It sends all requests at the same time, because each one takes a while if the host is far away.
 func (m *Controller) identify(ctx context.Context) error {
-	return askAll(ctx, m.ReadConfig, m.readAddress, m.findEtcdData, func(ctx context.Context) error {
+	return askAll(ctx, m.readConfig, m.readAddress, m.findEtcdData, func(ctx context.Context) error {
 		if err := m.readCA(ctx); err != nil {
 			return err
 		}
-		return m.ReadNote(ctx)
+		return m.readNote(ctx)
 	})
 }
 
-// ReadNote reads the note of an interrupted recovery or restore into m.Note.
-func (m *Controller) ReadNote(ctx context.Context) (err error) {
-	if m.BelongsToCluster() {
+func (m *Controller) readNote(ctx context.Context) (err error) {
+	if m.Note = nil; m.BelongsToCluster() {
 		m.Note, err = m.K0s.Note(ctx, m.CA)
 	}
 	return err
@@ -83,8 +79,8 @@ func askAll(ctx context.Context, questions ...func(context.Context) error) error
 	})
 }
 
-// ReadConfig reads the host's k0s.yaml into m.Config, if the file exists.
-func (m *Controller) ReadConfig(ctx context.Context) error {
+// readConfig reads the host's k0s.yaml into m.Config, if the file exists.
+func (m *Controller) readConfig(ctx context.Context) error {
 	data, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -98,6 +94,7 @@ func (m *Controller) ReadConfig(ctx context.Context) error {
 func (m *Controller) readCA(ctx context.Context) error {
 	ca, err := m.Conn.ReadFile(ctx, m.K0s.PKI("ca.crt"))
 	if errors.Is(err, fs.ErrNotExist) {
+		m.CA = ""
 		return nil
 	}
 	if err == nil {
@@ -156,54 +153,38 @@ func (m *Controller) complete() bool { return m.BelongsToCluster() && m.EtcdData
 // if the kubelet doesn't start (k0s v1.36.3, pkg/component/status).
 const statusTimeout = 10 * time.Second
 
-// askStatus runs `k0s status` in the background. Status waits for its result.
-func (m *Controller) askStatus(ctx context.Context) {
-	m.asked = make(chan struct{})
-	go func() {
-		defer close(m.asked)
+// askStatus returns a function that runs `k0s status` once, because that's slow and not every command needs it.
+func (m *Controller) askStatus(ctx context.Context) func() *k0s.Status {
+	if m.Facts.K0sVersion == "" || !m.Active() {
+		return nil
+	}
+	instance := m.K0s
+	return sync.OnceValue(func() *k0s.Status {
 		ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 		defer cancel()
 		// If k0s is restarting, it doesn't respond. It then counts as stopped, and later steps start it or wait for it.
-		m.answer, _ = m.K0s.Status(ctx)
-	}()
+		status, _ := instance.Status(ctx)
+		return status
+	})
 }
 
 // Status waits for k0s's response, and returns nil if k0s isn't running.
 func (m *Controller) Status() *k0s.Status {
-	if m.asked != nil {
-		<-m.asked
+	if m.status == nil {
+		return nil
 	}
-	return m.answer
+	return m.status()
 }
 
 // Running reports whether k0s responded on the host.
 func (m *Controller) Running() bool { return m.Status() != nil }
 
-// ConnectAPI returns a client for the API server on the host. The caller closes it.
-func (m *Controller) ConnectAPI(ctx context.Context) (*kube.Cluster, error) {
-	kubeconfig, err := m.K0s.AdminKubeconfig(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return kube.Connect(kubeconfig, m.Conn.DialContext)
-}
-
-// Ready returns an error if the host's API server isn't ready.
-func (m *Controller) Ready(ctx context.Context) error {
-	k, err := m.ConnectAPI(ctx)
-	if err != nil {
-		return err
-	}
-	defer k.Close()
-	return k.Ready(ctx)
-}
-
 // MarkStopped makes Running return false until k0s responds again. Use it after stopping k0s, and if k0s responds although its API server
 // can't work.
 func (m *Controller) MarkStopped() {
-	_ = m.Status() // otherwise, a late response could overwrite the result
-	m.answer = nil
-	_ = m.closeEtcd() // it may take a while to reconnect
+	m.status = nil
+	m.closeEtcd()
+	m.closeAPI()
 }
 
 // up returns an error if the host's API server isn't ready, or if k0s doesn't respond. k0s only creates its status socket after the
@@ -214,8 +195,7 @@ func (m *Controller) up(ctx context.Context) error {
 	}
 	status, err := m.K0s.Status(ctx)
 	if err == nil {
-		_ = m.Status() // otherwise, a late response could overwrite the new status
-		m.answer = status
+		m.status = func() *k0s.Status { return status }
 	}
 	return err
 }
@@ -263,7 +243,7 @@ func (m *Controller) Runs(member etcd.Member) bool {
 	return m.member != 0 && m.member == member.ID || slices.ContainsFunc(m.addresses(), member.HasAddress)
 }
 
-// MemberID returns the ID of the etcd member on the host. It's 0 until its etcd has reported it.
+// MemberID returns the ID of the etcd member on the host. It's 0 if neither its etcd nor its files say that.
 func (m *Controller) MemberID() uint64 { return m.member }
 
 // Removed reports whether the host still has etcd data, although every member runs on another host.

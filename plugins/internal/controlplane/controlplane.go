@@ -9,7 +9,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -23,9 +22,7 @@ import (
 // ControlPlane is the controllers in a cluster file, and the control plane that they form.
 type ControlPlane struct {
 	*machine.Settings
-	File        *config.File
-	Controllers []*Controller // that could be inspected
-	Unreachable []*Controller
+	File *config.File
 	// Seed is the controller that the others join. Commands use its API server and its etcd member. It's a running member, or else the
 	// first controller in the file. If no controller is reachable, it's nil.
 	Seed *Controller
@@ -40,62 +37,116 @@ type ControlPlane struct {
 	Patience time.Duration
 
 	connect       Connectors
-	api           *api          // nil until the seed runs
-	opening       sync.Mutex    // for api, because checks run at the same time
+	api           lazy[*apiClient]
 	known         bool          // the members of the control plane are known
-	hosts         []*Controller // all that this run has tried to connect to
-	unlistedHosts []*Controller // of unlisted members
+	hosts         []*Controller // in the file
+	unlistedHosts []*Controller // of members that aren't in the file
 }
 
 // New returns the control plane of a cluster file. The state of its controllers isn't known yet.
 func New(settings *machine.Settings, file *config.File, connect Connectors) *ControlPlane {
-	cp := &ControlPlane{Settings: settings, File: file, Patience: etcdTimeout, connect: connect}
+	cp := &ControlPlane{Settings: settings, File: file, Patience: 5 * time.Second, connect: connect}
 	for _, h := range file.Cluster.Controllers() {
-		m := &Controller{Machine: &machine.Machine{Entry: h}, wanted: file.Cluster.K0s}
-		cp.Controllers = append(cp.Controllers, m)
+		cp.hosts = append(cp.hosts, cp.newController(&machine.Machine{Entry: h}))
 	}
 	return cp
 }
 
-// Inspect connects to all controllers, collects their state, and chooses the seed. It changes nothing.
+func (cp *ControlPlane) newController(m *machine.Machine) *Controller {
+	return &Controller{Machine: m, wanted: cp.File.Cluster.K0s, connect: cp.connect}
+}
+
+// Controllers returns the controllers that steps work on.
+func (cp *ControlPlane) Controllers() []*Controller {
+	return machine.Filter(cp.hosts, (*Controller).Works)
+}
+
+// Unreachable returns the controllers that steps would work on if they could be inspected.
+func (cp *ControlPlane) Unreachable() []*Controller {
+	return machine.Filter(cp.hosts, func(m *Controller) bool {
+		return !m.Inspected && (m.Part == machine.Included || m.Part == machine.Tolerated)
+	})
+}
+
+// all returns every host that the run has tried to connect to, including those that aren't in the file.
+func (cp *ControlPlane) all() []*Controller { return slices.Concat(cp.hosts, cp.unlistedHosts) }
+
+// involved is like all, but without the hosts that the run leaves alone.
+func (cp *ControlPlane) involved() []*Controller {
+	return machine.Filter(cp.all(), func(m *Controller) bool { return m.Part != machine.Ignored })
+}
+
+// Inspected returns all reachable controllers that this run has to do with, including the one that it removes.
+func (cp *ControlPlane) Inspected() []*Controller { return machine.Filter(cp.involved(), isInspected) }
+
+func isInspected(m *Controller) bool { return m.Inspected }
+
+// Inspect connects to all controllers, and finds out who they are. It changes nothing.
 func (cp *ControlPlane) Inspect(ctx context.Context) {
-	cp.inspectEach(ctx, (*Controller).inspectK0s)
-	if len(cp.Controllers) > 0 {
-		cp.SetSeed(chooseSeed(cp.Controllers))
+	cp.inspectHosts(ctx)
+	for _, m := range cp.Unreachable() {
+		unreachable, found := errors.AsType[*host.UnreachableError](m.Problem)
+		if found && m.Entry.Address() == "" && !m.Entry.Conn.Forwarded() && !unreachable.Address.IsLoopback() {
+			m.Address = unreachable.Address // the file only has a name, which may lead to the address that the others use
+		}
+	}
+	machine.FindNamesakes(cp.Machines())
+	reference := cp.reference()
+	for _, m := range cp.Controllers() {
+		if m.New && reference != nil {
+			m.Address = addressLike(m.Machine, reference.Machine)
+		}
+	}
+}
+
+// Refresh inspects the reachable controllers again, over the same connections.
+func (cp *ControlPlane) Refresh(ctx context.Context) {
+	_ = machine.Each(ctx, cp.Inspected(), cp.Parallel, func(ctx context.Context, m *Controller) error {
+		cp.inspectHost(ctx, m, func(context.Context, config.Connection) (machine.Conn, error) { return m.Conn, nil })
+		return nil
+	})
+}
+
+// AskStatus asks k0s on all controllers in the background, so that Controller.Status doesn't wait for long.
+func (cp *ControlPlane) AskStatus() {
+	for _, m := range cp.Controllers() {
+		if m.status != nil {
+			go m.status()
+		}
+	}
+}
+
+// ChooseSeed chooses the seed by the latest snapshot.
+func (cp *ControlPlane) ChooseSeed() {
+	if controllers := cp.Controllers(); len(controllers) > 0 {
+		cp.SetSeed(chooseSeed(controllers))
 	}
 }
 
 // SetSeed makes a controller the seed. Without a load balancer, clients use it, too.
 func (cp *ControlPlane) SetSeed(m *Controller) {
-	if cp.api != nil && cp.Seed != m {
-		_ = cp.api.etcd.Close() // it's no longer used
-		cp.api = nil
+	if cp.Seed != m {
+		cp.redirectAPI(m)
 	}
 	cp.Seed = m
 	if cp.File.LoadBalancer.None {
 		cp.File.LoadBalancer.Address = m.clientAddress()
 	}
-	machine.FindNamesakes(cp.Machines())
-	for _, m := range cp.Controllers {
-		if m.New && cp.Existed() {
-			m.Address = likeSeed(m.Machine, cp.Seed.Machine)
-		}
-	}
 }
 
-// likeSeed returns the address that a new controller uses in an existing cluster. If the file doesn't name one, it's in the same network as
-// the seed's.
-func likeSeed(m, seed *machine.Machine) netip.Addr {
+// addressLike returns the address that a new controller uses in an existing cluster. If the file doesn't name one, it's
+// in the same network as a member's.
+func addressLike(m, member *machine.Machine) netip.Addr {
 	if m.Entry.PrivateAddress != "" || m.Entry.PrivateInterface != "" {
 		return m.Address
 	}
 	connection, _ := netip.ParseAddr(m.Entry.Conn.Address()) // a name becomes the zero value, which no host has
-	if seed.Entry.Conn.Address() == seed.Address.String() && slices.Contains(m.Facts.Addresses, connection.Unmap()) {
+	if member.Entry.Conn.Address() == member.Address.String() && slices.Contains(m.Facts.Addresses, connection.Unmap()) {
 		return connection.Unmap()
 	}
 	for _, name := range slices.Sorted(maps.Keys(m.Facts.Interfaces)) {
 		for _, p := range m.Facts.Interfaces[name] {
-			if p.Contains(seed.Address) {
+			if p.Contains(member.Address) {
 				return p.Addr()
 			}
 		}
@@ -103,63 +154,24 @@ func likeSeed(m, seed *machine.Machine) netip.Addr {
 	return m.Address
 }
 
-// Connect connects to all controllers, and only collects what Poll and Observe need. Inspect takes a second longer.
-func (cp *ControlPlane) Connect(ctx context.Context) { cp.inspectEach(ctx, (*Controller).identify) }
-
-func (cp *ControlPlane) inspectEach(ctx context.Context, inspectRole func(*Controller, context.Context) error) {
-	cp.hosts = cp.Controllers
-	cp.Controllers = nil
-	cp.inspectHosts(ctx, inspectRole)
-	for _, m := range cp.hosts {
-		if m.Inspected {
-			cp.Controllers = append(cp.Controllers, m)
-		} else {
-			var unreachable *host.UnreachableError
-			if errors.As(m.Problem, &unreachable) && m.Entry.Address() == "" && !m.Entry.Conn.Forwarded() && !unreachable.Address.IsLoopback() {
-				m.Address = unreachable.Address // the file only has a name, which may lead to the address that the others use
-			}
-			cp.Unreachable = append(cp.Unreachable, m)
-		}
-	}
-}
-
-// chooseSeed returns the controller that others join. It prefers running members to stopped ones, and those to other hosts. Among
-// equals, it returns the first in the file.
+// chooseSeed returns the controller that others join. It prefers ready members to running ones, those to stopped ones,
+// and those to other hosts. Among equals, it returns the first in the file.
 func chooseSeed(controllers []*Controller) *Controller {
-	const best = 3
-	rank := func(m *Controller) int {
-		switch {
-		case m.complete() && m.Running():
-			return best
-		case m.complete():
-			return 2
-		case m.BelongsToCluster():
-			return 1
-		}
-		return 0
-	}
-	seed := controllers[0]
-	for _, m := range controllers {
-		if rank(seed) == best {
-			break // don't wait for `k0s status` on the others
-		}
-		if rank(m) > rank(seed) {
-			seed = m
+	for _, prefers := range []func(*Controller) bool{
+		func(m *Controller) bool { return m.complete() && m.Seen.Serving() && m.Running() },
+		func(m *Controller) bool { return m.complete() && m.Running() },
+		(*Controller).complete,
+		(*Controller).BelongsToCluster,
+	} {
+		if i := slices.IndexFunc(controllers, prefers); i >= 0 {
+			return controllers[i]
 		}
 	}
-	return seed
+	return controllers[0]
 }
 
 // Problems lists the problems of controllers that couldn't be inspected, except for those that are tolerated.
-func (cp *ControlPlane) Problems() []error {
-	var problems []error
-	for _, m := range cp.Unreachable {
-		if !m.Tolerated {
-			problems = append(problems, machine.Problems(m.Problem)...)
-		}
-	}
-	return problems
-}
+func (cp *ControlPlane) Problems() []error { return machine.InspectionProblems(Machines(cp.hosts)) }
 
 // Existed reports whether there was a control plane before this run.
 func (cp *ControlPlane) Existed() bool { return cp.Seed != nil && cp.Seed.CA != "" }
@@ -197,7 +209,7 @@ func (cp *ControlPlane) HealthCheckCertificate(ctx context.Context) (ca, client 
 
 // HasAddress reports whether the address belongs to one of the controllers. Behind NAT, it may not be on any interface.
 func (cp *ControlPlane) HasAddress(address string) bool {
-	return slices.ContainsFunc(cp.Controllers, func(m *Controller) bool {
+	return slices.ContainsFunc(cp.Controllers(), func(m *Controller) bool {
 		return config.SameAddress(address, m.Entry.Conn.Address()) ||
 			slices.ContainsFunc(m.Facts.Addresses, func(a netip.Addr) bool { return config.SameAddress(address, a.String()) })
 	})
@@ -223,7 +235,7 @@ func disables(h *config.HostEntry, component string) bool {
 }
 
 // Machines returns the controllers as hosts, for steps that don't need to know more about them.
-func (cp *ControlPlane) Machines() []*machine.Machine { return Machines(cp.Controllers) }
+func (cp *ControlPlane) Machines() []*machine.Machine { return Machines(cp.Controllers()) }
 
 // Machines returns controllers as hosts.
 func Machines(controllers []*Controller) []*machine.Machine {
@@ -234,31 +246,19 @@ func Machines(controllers []*Controller) []*machine.Machine {
 	return hosts
 }
 
-// Inspected returns all reachable controllers that this run has to do with, including the one that it removes.
-func (cp *ControlPlane) Inspected() []*Controller {
-	return slices.DeleteFunc(slices.Clone(cp.hosts), func(m *Controller) bool { return !m.Inspected || m.leftOut })
-}
-
 // Lock keeps other commands from changing the control plane. It locks a file on all reachable controllers, because other commands may reach
 // different ones. All commands use the same order, so they can't block each other.
 func (cp *ControlPlane) Lock(ctx context.Context) (unlock func(), err error) {
 	var hosts []machine.Conn
-	for _, m := range cp.Inspected() {
+	for _, m := range machine.Filter(cp.all(), isInspected) {
 		hosts = append(hosts, m.Conn)
 	}
 	slices.SortFunc(hosts, func(a, b machine.Conn) int { return strings.Compare(a.Name(), b.Name()) })
 	return machine.LockAll(ctx, hosts, cli.LockPath, cli.LockTimeout)
 }
 
-// Exclude drops a host from cp, so that steps no longer work on it. The host itself doesn't change.
-func (cp *ControlPlane) Exclude(entry *config.HostEntry) {
-	excluded := func(m *Controller) bool { return m.Entry == entry }
-	cp.Controllers = slices.DeleteFunc(cp.Controllers, excluded)
-	cp.Unreachable = slices.DeleteFunc(cp.Unreachable, excluded)
-}
-
 // Voters returns how many voting members the control plane has once all controllers in the file have joined.
-func (cp *ControlPlane) Voters() int { return len(cp.Controllers) + len(cp.Unlisted) }
+func (cp *ControlPlane) Voters() int { return len(cp.Controllers()) + len(cp.Unlisted) }
 
 // isMember reports whether a controller is a member of the control plane. While the control plane is down, every controller with etcd
 // data counts as a member. In a new cluster, the seed is the first member.
@@ -285,7 +285,7 @@ func (cp *ControlPlane) AllServers() (servers []haproxy.BackendServer, complete 
 
 func (cp *ControlPlane) servers(active func(*Controller) bool) ([]haproxy.BackendServer, bool) {
 	var servers []haproxy.BackendServer
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		servers = append(servers, haproxy.BackendServer{Name: m.Name(), Address: m.Address, Active: active(m)})
 	}
 	return append(servers, cp.Unlisted...), !cp.membersUnknown()
@@ -294,7 +294,7 @@ func (cp *ControlPlane) servers(active func(*Controller) bool) ([]haproxy.Backen
 // Addresses returns all addresses of the controllers, including those that other hosts don't use.
 func (cp *ControlPlane) Addresses() []netip.Addr {
 	var all []netip.Addr
-	for _, m := range cp.hosts {
+	for _, m := range cp.all() {
 		all = append(all, m.Address)
 		if m.Facts != nil {
 			all = append(all, m.Facts.Addresses...)
@@ -312,15 +312,8 @@ func (cp *ControlPlane) Addresses() []netip.Addr {
 
 // Close closes all connections.
 func (cp *ControlPlane) Close() {
-	var errs []error
-	if cp.api != nil {
-		errs = append(errs, cp.api.etcd.Close())
+	for _, m := range cp.all() {
+		m.closeEtcd()
+		machine.Close(m.Machine)
 	}
-	for _, m := range cp.hosts {
-		errs = append(errs, m.closeEtcd())
-		if m.Conn != nil {
-			errs = append(errs, m.Conn.Close())
-		}
-	}
-	_ = errors.Join(errs...) // all work is done, and closing a lost connection returns an error
 }

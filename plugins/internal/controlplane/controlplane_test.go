@@ -21,6 +21,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
@@ -34,16 +35,39 @@ func inspect(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kube.
 	cp := New(w.Settings, w.File, Connectors{
 		Host: w.Connect,
 		Etcd: func(_ context.Context, m *Controller) (Etcd, error) { return e.At(m.Address), nil },
-		API:  func(context.Context, *Controller, kube.DialFunc) (*kube.Cluster, error) { return api, nil },
+		API: func(ctx context.Context, m *Controller, dial kube.DialFunc) (*kube.Cluster, error) {
+			if api == nil { // see apiServer
+				return ConnectThrough(nil).API(ctx, m, dial)
+			}
+			return api, nil
+		},
 	})
 	cp.Inspect(t.Context())
+	cp.ChooseSeed()
 	return cp
+}
+
+// observe returns a snapshot with these objects.
+func observe(t *testing.T, cp *ControlPlane, objects health.Objects) *health.Snapshot {
+	t.Helper()
+	s := cp.Observe(t.Context(), nil)
+	s.Objects = &objects
+	return s
+}
+
+// only makes the other controllers leave.
+func only(cp *ControlPlane, controllers ...*Controller) {
+	for _, m := range cp.hosts {
+		if m.Part = machine.Leaving; slices.Contains(controllers, m) {
+			m.Part = machine.Included
+		}
+	}
 }
 
 // apiWith returns an API with these objects.
 func apiWith(objects ...runtime.Object) *kube.Cluster {
 	client, dynamic := kubetest.New(objects...)
-	return &kube.Cluster{Client: client, Dynamic: dynamic}
+	return &kube.Cluster{Client: kubetest.Ready(client), Dynamic: dynamic}
 }
 
 func names(controllers []*Controller) string {
@@ -58,18 +82,21 @@ func TestChooseSeed(t *testing.T) {
 	controller := func(ca string, etcdData, leftover, running bool) *Controller {
 		m := &Controller{Machine: &machine.Machine{CA: ca}, EtcdData: etcdData, leftover: leftover}
 		if running {
-			m.answer = &k0s.Status{}
+			m.status = func() *k0s.Status { return &k0s.Status{} }
 		}
 		return m
 	}
 	bare, stopped, running := controller("", false, false, false), controller("x", true, false, false), controller("x", true, false, true)
 	// If k0s runs without a CA, it's starting, or it's a worker.
 	starting, failedJoin := controller("", false, false, true), controller("x", true, true, true)
+	ready := controller("x", true, false, true)
+	ready.Seen.CA = "x"
 	for name, c := range map[string]struct {
 		controllers []*Controller
 		want        int
 	}{
 		"new hosts":             {[]*Controller{bare, bare, bare}, 0},
+		"ready member":          {[]*Controller{running, ready}, 1},
 		"running member":        {[]*Controller{bare, stopped, running}, 2},
 		"first running member":  {[]*Controller{stopped, running, running}, 1},
 		"stopped member":        {[]*Controller{bare, starting, stopped}, 2},
@@ -88,7 +115,7 @@ func TestInspect(t *testing.T) {
 	w.ControlPlane("10.10.1.2")
 	cp := inspect(t, w, nil, nil)
 	machinetest.ExpectProblems(t, cp.Problems())
-	if cp.Seed.Name() != "cp2" || !cp.Existed() || !cp.Seed.Running() || !cp.Seed.EtcdData || cp.Seed.New || !cp.Controllers[0].New {
+	if cp.Seed.Name() != "cp2" || !cp.Existed() || !cp.Seed.Running() || !cp.Seed.EtcdData || cp.Seed.New || !cp.Controllers()[0].New {
 		t.Errorf("got seed %+v", cp.Seed)
 	}
 
@@ -114,7 +141,7 @@ func TestInspect(t *testing.T) {
 		select {
 		case cp := <-inspected:
 			close(late)
-			if m := cp.Controllers[2]; !m.Active() || !m.Running() {
+			if m := cp.Controllers()[2]; !m.Active() || !m.Running() {
 				t.Errorf("got controller %+v", m)
 			}
 		case <-time.After(30 * time.Second):
@@ -183,7 +210,7 @@ func TestAddresses(t *testing.T) {
 		}
 		w.Hosts[first].State.Addresses = append(w.Hosts[first].State.Addresses, netip.MustParseAddr("172.16.0.1"))
 		cp := inspect(t, w, nil, nil)
-		if got := fmt.Sprint(cp.Controllers[0].Address, " ", cp.Controllers[1].Address); got != c.want {
+		if got := fmt.Sprint(cp.Controllers()[0].Address, " ", cp.Controllers()[1].Address); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
 	}
@@ -218,9 +245,9 @@ func TestLocate(t *testing.T) {
 			t.Fatal(err)
 		}
 		cp := inspect(t, w, etcdtest.New(), api)
-		cp.Locate(t.Context())
-		if len(cp.Unreachable) != 1 || cp.Unreachable[0].Runs(etcdtest.Member(2, "cp2", address)) != accepted {
-			t.Errorf("%s: got %v", address, cp.Unreachable)
+		cp.Observe(t.Context(), nil)
+		if len(cp.Unreachable()) != 1 || cp.Unreachable()[0].Runs(etcdtest.Member(2, "cp2", address)) != accepted {
+			t.Errorf("%s: got %v", address, cp.Unreachable())
 		}
 	}
 }
@@ -381,9 +408,9 @@ func TestCompareMembers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := inspect(t, w, etcdtest.New(), nil)
-			machinetest.ExpectProblems(t, s.CompareMembers(t.Context(), c.members), c.want...)
+			machinetest.ExpectProblems(t, s.CompareMembers(c.members), c.want...)
 			var voters, unlisted []string
-			for _, m := range s.Controllers {
+			for _, m := range s.Controllers() {
 				if m.Voter {
 					voters = append(voters, m.Name())
 				}
@@ -403,7 +430,7 @@ func TestCompareMembers(t *testing.T) {
 	t.Run("data of a removed member", func(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", "10.10.1.2")
-		machinetest.ExpectProblems(t, inspect(t, w, etcdtest.New(), nil).CompareMembers(t.Context(), []etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}),
+		machinetest.ExpectProblems(t, inspect(t, w, etcdtest.New(), nil).CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}),
 			"root@10.10.1.2:22: found data in /var/lib/k0s of an etcd member that the cluster no longer has")
 	})
 
@@ -412,7 +439,7 @@ func TestCompareMembers(t *testing.T) {
 		w.ControlPlane("10.10.0.2")
 		delete(w.Hosts, "10.10.1.2")
 		s := inspect(t, w, etcdtest.New(), nil)
-		machinetest.ExpectProblems(t, s.CompareMembers(t.Context(), []etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")}))
+		machinetest.ExpectProblems(t, s.CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")}))
 		if len(s.Unlisted) > 0 {
 			t.Errorf("got unlisted members %v", s.Unlisted)
 		}
@@ -423,21 +450,13 @@ func TestUnlistedMembersMustRespond(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
 	members := []etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(9, "cp9", "10.10.9.2")}
-	c := inspect(t, w, etcdtest.New(), nil)
-	machinetest.ExpectProblems(t, c.CompareMembers(t.Context(), members))
-	machinetest.ExpectProblems(t, c.checkUnlisted(t.Context()),
-		"controller cp9 (10.10.9.2) isn't in the cluster file and doesn't respond")
-
-	w.Hosts["10.10.0.2"].Dial = func(_, address string) (net.Conn, error) {
-		if address != "10.10.9.2:6443" {
-			t.Errorf("dialed %s", address)
-		}
-		here, _ := net.Pipe()
-		return here, nil
+	check := func() []error {
+		cp := inspect(t, w, etcdtest.New(members...), apiWith())
+		return cp.Check(observe(t, cp, health.Objects{}))
 	}
-	c = inspect(t, w, etcdtest.New(), nil)
-	machinetest.ExpectProblems(t, c.CompareMembers(t.Context(), members))
-	machinetest.ExpectProblems(t, c.checkUnlisted(t.Context()))
+	machinetest.ExpectProblems(t, check(), "10.10.9.2")
+	apiServer(t, w.Hosts["10.10.0.2"], "ok", "")
+	machinetest.ExpectProblems(t, check())
 	if said := w.Output.String(); !strings.Contains(said, "controller cp9 (10.10.9.2) isn't in the cluster file: it keeps receiving traffic") {
 		t.Errorf("got output: %s", said)
 	}
@@ -480,7 +499,7 @@ func TestWithoutLoadBalancer(t *testing.T) {
 			w.ControlPlane("10.10.0.2")
 			c.change(w)
 			cp := inspect(t, w, etcdtest.New(), nil)
-			machinetest.ExpectProblems(t, cp.CompareMembers(t.Context(), []etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}))
+			machinetest.ExpectProblems(t, cp.CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}))
 			if got := names(cp.MissingExternalAddress()); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
@@ -552,7 +571,7 @@ func TestServers(t *testing.T) {
 			c.change(w)
 			cp := inspect(t, w, etcdtest.New(), nil)
 			if c.members != nil {
-				machinetest.ExpectProblems(t, cp.CompareMembers(t.Context(), c.members))
+				machinetest.ExpectProblems(t, cp.CompareMembers(c.members))
 			}
 			if member, reserved, all := list(cp.MemberServers()), list(cp.ReservedServers()), list(cp.AllServers()); member != c.member || reserved != c.reserved || all != c.want {
 				t.Errorf("got members %s; reserved %s; all %s", member, reserved, all)

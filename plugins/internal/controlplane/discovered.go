@@ -23,7 +23,7 @@ type Discovery struct {
 }
 
 // inspectHosts inspects the hosts that the user specified last, because they get the settings of the others.
-func (cp *ControlPlane) inspectHosts(ctx context.Context, inspectRole func(*Controller, context.Context) error) {
+func (cp *ControlPlane) inspectHosts(ctx context.Context) {
 	var named, others []*Controller
 	for _, m := range cp.hosts {
 		if cp.isNamed(m) {
@@ -33,7 +33,7 @@ func (cp *ControlPlane) inspectHosts(ctx context.Context, inspectRole func(*Cont
 		}
 	}
 	inspect := func(ctx context.Context, m *Controller) error {
-		cp.inspectHost(ctx, m, cp.connect.Host, inspectRole)
+		cp.inspectHost(ctx, m, cp.connect.Host)
 		return nil
 	}
 	_ = machine.Each(ctx, others, cp.Parallel, inspect)
@@ -48,18 +48,17 @@ func (cp *ControlPlane) isNamed(m *Controller) bool {
 }
 
 // inspectHost inspects a host. If objects in the cluster have led to the wrong one, it counts as unreachable.
-func (cp *ControlPlane) inspectHost(ctx context.Context, m *Controller, connect machine.ConnectFunc,
-	inspectRole func(*Controller, context.Context) error) {
+func (cp *ControlPlane) inspectHost(ctx context.Context, m *Controller, connect machine.ConnectFunc) {
 	m.Discovered = m.Discovered || cp.Discovery != nil
-	m.inspect(ctx, connect, inspectRole)
+	m.inspect(ctx, connect)
 	if !m.Inspected || cp.Discovery == nil {
 		return
 	}
 	if err := cp.verify(ctx, m); err != nil {
 		m.MarkStopped()
-		machine.Close([]*machine.Machine{m.Machine})
+		machine.Close(m.Machine)
 		err = fmt.Errorf("%w: check the kubeconfig and the ConfigMap %s, or use -f FILE", err, ConfigMap)
-		*m = Controller{Machine: &machine.Machine{Entry: m.Entry, Discovered: true, Problem: m.At(err)}}
+		*m = Controller{Machine: &machine.Machine{Entry: m.Entry, Discovered: true, Problem: m.At(err)}, connect: m.connect}
 	}
 }
 
@@ -89,7 +88,7 @@ func (cp *ControlPlane) verify(ctx context.Context, m *Controller) error {
 
 // copySettings gives a new controller the settings of the first one with the same role, or else of the first one.
 func copySettings(h *config.HostEntry, role config.Role, controllers []*Controller) {
-	controllers = slices.DeleteFunc(slices.Clone(controllers), func(m *Controller) bool { return !m.Inspected })
+	controllers = machine.Filter(controllers, isInspected)
 	if len(controllers) == 0 {
 		return
 	}
@@ -101,9 +100,7 @@ func copySettings(h *config.HostEntry, role config.Role, controllers []*Controll
 
 // CopyAddress takes the control plane's address and ports from the controllers. Use it without a cluster file.
 func (cp *ControlPlane) CopyAddress() {
-	configured := slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool {
-		return m.New || m.Config == nil
-	})
+	configured := machine.Filter(cp.Controllers(), func(m *Controller) bool { return !m.New && m.Config != nil })
 	if len(configured) == 0 {
 		return
 	}

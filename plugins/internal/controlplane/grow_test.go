@@ -15,57 +15,58 @@ import (
 	"testing"
 	"time"
 
-	coordinationv1 "k8s.io/api/coordination/v1"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
-
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
 func TestCheckGrowth(t *testing.T) {
-	now := metav1.NewMicroTime(time.Now())
-	holder := "anna@elsewhere"
+	taken := kube.Node{Name: "cp2", Addresses: []netip.Addr{netip.MustParseAddr("10.10.30.2")}}
 	for name, c := range map[string]struct {
 		members []etcd.Member
-		objects []runtime.Object
+		objects health.Objects
 		change  func(cp *ControlPlane, e *etcdtest.Cluster)
 		want    []string
 	}{
-		"healthy":                        {nil, nil, nil, nil},
-		"interrupted join":               {[]etcd.Member{etcdtest.Learner(2, "", "10.10.1.2")}, nil, nil, nil},
-		"learner that isn't in the file": {[]etcd.Member{etcdtest.Learner(9, "x", "10.10.9.2")}, nil, nil, []string{"x (9) is unreachable", "x (9) is still a learner"}},
-		"member with an error": {nil, nil, func(_ *ControlPlane, e *etcdtest.Cluster) {
-			e.Complaints = []string{"etcdserver: mvcc: database space exceeded"}
-		}, []string{"cp1 (1) reports: etcdserver: mvcc: database space exceeded"}},
-		"another operation": {nil, []runtime.Object{&coordinationv1.Lease{
-			ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: kube.OperationLease},
-			Spec:       coordinationv1.LeaseSpec{HolderIdentity: &holder, AcquireTime: &now, RenewTime: &now},
-		}}, nil, []string{"root@10.10.0.2:22: another command is changing the control plane: anna@elsewhere"}},
-		"Node with a joining host's name": {nil, []runtime.Object{&corev1.Node{
-			ObjectMeta: metav1.ObjectMeta{Name: "cp2"},
-			Status:     corev1.NodeStatus{Addresses: []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: "10.10.30.2"}}},
-		}}, nil, []string{`root@10.10.1.2:22: Node "cp2" already exists for another host (10.10.30.2)`}},
-		"no externalAddress": {nil, nil, func(cp *ControlPlane, _ *etcdtest.Cluster) {
-			cp.Seed.Config, _ = config.ParseObject([]byte("spec: {api: {address: 10.10.0.2}}"))
-		}, []string{"root@10.10.0.2:22: its externalAddress"}},
+		"healthy":          {},
+		"interrupted join": {members: []etcd.Member{etcdtest.Learner(2, "", "10.10.1.2")}},
+		"learner that isn't in the file": {
+			members: []etcd.Member{etcdtest.Learner(9, "x", "10.10.9.2")},
+			want:    []string{"x (9) is unreachable", "x (9) is still a learner"},
+		},
+		"member with an error": {
+			change: func(_ *ControlPlane, e *etcdtest.Cluster) { e.Complaints = []string{"database space exceeded"} },
+			want:   []string{"cp1 (1) reports: database space exceeded"},
+		},
+		"API server that isn't ready": {
+			change: func(cp *ControlPlane, _ *etcdtest.Cluster) { cp.Seed.connect.API = ConnectThrough(nil).API },
+			want:   []string{"the API server isn't ready on cp1"},
+		},
+		"another operation": {
+			objects: health.Objects{Held: &kube.OperationHeldError{Holder: "anna@elsewhere"}},
+			want:    []string{"anna@elsewhere"},
+		},
+		"upgrade":            {objects: health.Objects{Upgrade: &health.Upgrade{}}, want: []string{"upgrade"}},
+		"unreadable objects": {objects: health.Objects{Unknown: &health.Cause{Text: "forbidden"}}, want: []string{"forbidden"}},
+		"Node with a joining host's name": {
+			objects: health.Objects{Nodes: []kube.Node{taken}},
+			want:    []string{`root@10.10.1.2:22: Node "cp2" already exists for another host (10.10.30.2)`},
+		},
+		"no externalAddress": {
+			change: func(cp *ControlPlane, _ *etcdtest.Cluster) { cp.Seed.Config = config.Object{} },
+			want:   []string{"root@10.10.0.2:22: its externalAddress"},
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, _, e := joinWorld(t, c.members...)
-			cp := inspect(t, w, e, apiWith(c.objects...))
+			_, cp, e := joinWorld(t, c.members...)
 			if c.change != nil {
 				c.change(cp, e)
 			}
-			joining, problems := cp.CheckGrowth(t.Context(), e.List())
-			// Fake hosts have no API server, so there's always this problem.
-			problems = slices.DeleteFunc(problems, func(err error) bool {
-				return strings.HasPrefix(err.Error(), "root@10.10.0.2:22: this controller isn't ready: ")
-			})
+			joining, problems := cp.CheckGrowth(observe(t, cp, c.objects), e.List())
 			machinetest.ExpectProblems(t, problems, c.want...)
 			if got := names(joining); got != "cp2 cp3" {
 				t.Errorf("joining: got %s", got)
@@ -105,7 +106,7 @@ func TestLeaveOut(t *testing.T) {
 				wanted = append(wanted, w.File.Cluster.Controllers()[i])
 			}
 			cp.LeaveOut(members, wanted)
-			if got := names(cp.Controllers); got != c.controllers {
+			if got := names(cp.Controllers()); got != c.controllers {
 				t.Errorf("got %s", got)
 			}
 			machinetest.ExpectProblems(t, cp.Problems(), c.problems...)
@@ -115,7 +116,7 @@ func TestLeaveOut(t *testing.T) {
 
 func TestNameTaken(t *testing.T) {
 	_, c, _ := joinWorld(t)
-	m := c.Controllers[1]
+	m := c.Controllers()[1]
 	node := func(name string, addresses ...string) []kube.Node {
 		n := kube.Node{Name: name}
 		for _, a := range addresses {
@@ -142,12 +143,8 @@ func TestNameTaken(t *testing.T) {
 // apiServer starts a controller's fake API server. The seed reaches it at every address.
 func apiServer(t *testing.T, seed *machinetest.Conn, ready, version string) {
 	t.Helper()
-	var authority []byte
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case strings.HasSuffix(r.URL.Path, "/configmaps/kube-root-ca.crt"):
-			w.Header().Set("Content-Type", "application/json")
-			fmt.Fprintf(w, `{"apiVersion":"v1","kind":"ConfigMap","data":{"ca.crt":%q}}`, authority)
 		case r.URL.Path == "/version":
 			fmt.Fprintf(w, `{"gitVersion":%q}`, version)
 		case r.URL.Path == "/readyz" && ready == "ok":
@@ -159,7 +156,7 @@ func apiServer(t *testing.T, seed *machinetest.Conn, ready, version string) {
 		}
 	}))
 	t.Cleanup(server.Close)
-	authority = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	seed.Files["/var/lib/k0s/pki/admin.conf"] = fmt.Sprintf(`apiVersion: v1
 kind: Config
 clusters: [{name: k, cluster: {server: "https://127.0.0.1:6443", certificate-authority-data: %s}}]
@@ -176,73 +173,52 @@ users: [{name: k, user: {token: x}}]
 }
 
 func TestUnreachableMemberNeedsReadyAPIServer(t *testing.T) {
+	const version, lost = "v1.36.3+k0s", "no route to host"
+	voter := []etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}
+	left := []kube.EtcdMember{{Name: "cp2", PeerAddress: netip.MustParseAddr("10.10.1.2")}}
 	for name, c := range map[string]struct {
-		members  []etcd.Member
-		ready    string
-		fail     error
-		problems []string
+		members        []etcd.Member
+		objects        []kube.EtcdMember
+		ready, version string // of its API server; empty if it doesn't respond
+		problems       []string
 	}{
-		"ready":        {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "ok", nil, nil},
-		"not ready":    {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "etcd failed", nil, []string{"no route to host", "its API server isn't known to be healthy either"}},
-		"no response":  {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2")}, "ok", machinetest.ErrBroken, []string{"no route to host", "its API server isn't known to be healthy either"}},
-		"learner":      {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, "ok", nil, []string{"no route to host"}},
-		"not a member": {nil, "ok", nil, []string{"no route to host"}},
+		"ready":           {voter, nil, "ok", version, nil},
+		"not ready":       {voter, nil, "etcd failed", version, []string{lost, "/readyz"}},
+		"no response":     {voter, nil, "", "", []string{lost, "doesn't respond"}},
+		"another version": {voter, nil, "ok", "v1.35.1+k0s", []string{lost, "v1.35.1+k0s"}},
+		"it has left":     {voter, left, "ok", version, []string{lost, "isn't Joined"}},
+		"learner":         {[]etcd.Member{etcdtest.Learner(2, "cp2", "10.10.1.2")}, nil, "ok", version, []string{lost}},
+		"not a member":    {nil, nil, "ok", version, []string{lost}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, _, e := joinWorld(t, c.members...)
-			seed := w.Hosts["10.10.0.2"]
-			apiServer(t, seed, c.ready, "v1.36.3+k0s")
+			seed, other := w.Hosts["10.10.0.2"], w.Hosts["10.10.1.2"]
 			delete(w.Hosts, "10.10.1.2")
-			k, err := kube.Connect([]byte(seed.Files["/var/lib/k0s/pki/admin.conf"]), func(_ context.Context, network, address string) (net.Conn, error) {
-				return seed.Dial(network, address)
-			})
-			if err != nil {
-				t.Fatal(err)
+			if c.ready != "" {
+				apiServer(t, other, c.ready, c.version)
 			}
-			cp := inspect(t, w, e, k)
-			if _, err := cp.API(t.Context()); err != nil {
-				t.Fatal(err)
+			apiServer(t, seed, "ok", version)
+			local := seed.Dial
+			seed.Dial = func(network, address string) (net.Conn, error) {
+				if address == "10.10.1.2:6443" {
+					return other.DialContext(t.Context(), network, address)
+				}
+				return local(network, address)
 			}
-			seed.Fail["dial 10.10.1.2:6443"] = c.fail
-			cp.Timeout = time.Minute
-			if len(c.problems) > 0 { // it never becomes ready
-				cp.Timeout = 50 * time.Millisecond
-			}
-			cp.TolerateReady(t.Context(), e.List())
+			cp := inspect(t, w, e, nil)
+			cp.TolerateReady(observe(t, cp, health.Objects{EtcdMembers: c.objects}), e.List())
 			machinetest.ExpectProblems(t, cp.Problems(), c.problems...)
 			if len(c.problems) > 0 {
 				return
 			}
-			machinetest.ExpectProblems(t, cp.CompareMembers(t.Context(), e.List()))
+			machinetest.ExpectProblems(t, cp.CompareMembers(e.List()))
 			if len(cp.Unlisted) != 1 || cp.Unlisted[0].Name != "cp2" {
 				t.Errorf("got unlisted members %v, want cp2", cp.Unlisted)
 			}
-			if said := w.Output.String(); !strings.Contains(said, "connecting to root@10.10.1.2:22") || !strings.Contains(said, "its API server reports ready") {
+			if said := w.Output.String(); !strings.Contains(said, "its API server reports ready") {
 				t.Errorf("got output %q", said)
 			}
 		})
-	}
-}
-
-func TestSameServerVersion(t *testing.T) {
-	connect := func(version string) *kube.Cluster {
-		seed := machinetest.NewConn(t, config.Connection{}, "x")
-		apiServer(t, seed, "ok", version)
-		k, err := kube.Connect([]byte(seed.Files["/var/lib/k0s/pki/admin.conf"]), func(_ context.Context, network, address string) (net.Conn, error) {
-			return seed.Dial(network, address)
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return k
-	}
-	ours := connect("v1.36.3+k0s")
-	if err := sameServerVersion(t.Context(), ours, connect("v1.36.3+k0s")); err != nil {
-		t.Error(err)
-	}
-	err := sameServerVersion(t.Context(), ours, connect("v1.35.1+k0s"))
-	if err == nil || err.Error() != "its API server runs v1.35.1+k0s, but others run v1.36.3+k0s: finish the upgrade first" {
-		t.Errorf("got %v", err)
 	}
 }
 
@@ -250,7 +226,7 @@ func TestSaveHosts(t *testing.T) {
 	w, _, e := joinWorld(t, etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(4, "cp4", "10.10.3.2"))
 	api := apiWith()
 	cp := inspect(t, w, e, api)
-	cp.Controllers = cp.Controllers[:2]
+	only(cp, cp.Controllers()[:2]...)
 	before, err := config.Write(w.File.Portable([]*config.HostEntry{
 		{Conn: config.Connection{SSH: &config.SSH{Address: "192.0.2.4", User: "ops", Port: 2222}}, Role: config.RoleController, PrivateAddress: "10.10.3.2"},
 		{Conn: config.Connection{SSH: &config.SSH{Address: "10.10.8.2"}}, Role: config.RoleController}, // no longer a member
@@ -319,7 +295,6 @@ func TestObserveDoesNotWaitForAnAPIServerThatHangs(t *testing.T) {
 	hanging.Dial = func(string, string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
 	err := errors.New("no API server was used")
 	cp := inspect(t, w, etcdtest.New(), nil)
-	cp.connect.API = ConnectThrough(nil).API
 	cp.Observe(ctx, func(k *kube.Cluster) { err = k.Ready(ctx); cancel() })
 	if err != nil {
 		t.Error(err)

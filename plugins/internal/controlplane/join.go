@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -21,7 +22,7 @@ func Join(title string, cp *ControlPlane) step.Step {
 		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if len(cp.joining(ctx)) == 0 {
-				return fmt.Sprintf("all %d controllers have joined", len(cp.Controllers)), nil
+				return fmt.Sprintf("all %d controllers have joined", len(cp.Controllers())), nil
 			}
 			return "", nil
 		},
@@ -33,13 +34,13 @@ func Join(title string, cp *ControlPlane) step.Step {
 // joining returns the controllers that aren't ready members yet.
 func (cp *ControlPlane) joining(ctx context.Context) []*Controller {
 	var ready sync.Map
-	_ = machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+	_ = machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m != cp.Seed && m.Voter && m.Running() && m.Ready(ctx) == nil {
 			ready.Store(m, true)
 		}
 		return nil
 	})
-	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool {
+	return slices.DeleteFunc(slices.Clone(cp.Controllers()), func(m *Controller) bool {
 		_, isReady := ready.Load(m)
 		return isReady || m == cp.Seed
 	})
@@ -221,7 +222,17 @@ func (cp *ControlPlane) removeIdle(ctx context.Context, m *Controller) error {
 	if err != nil {
 		return err
 	}
-	return cp.api.etcd.RemoveIdle(ctx, member)
+	return cp.changeMember(ctx, Etcd.RemoveIdle, member)
+}
+
+// changeMember sends a request about a member to the seed's etcd.
+func (cp *ControlPlane) changeMember(ctx context.Context, request func(Etcd, context.Context, etcd.Member) error,
+	member etcd.Member) error {
+	client, err := cp.Etcd(ctx)
+	if err != nil {
+		return err
+	}
+	return request(client, ctx, member)
 }
 
 // enter starts a controller and waits until it's an etcd voter. It promotes the learner itself, because k0s only looks for
@@ -246,7 +257,7 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 		case member.Name == "":
 			return fmt.Errorf("%s hasn't started", member)
 		case member.Learner:
-			return cp.api.etcd.Promote(ctx, member)
+			return cp.changeMember(ctx, Etcd.Promote, member)
 		}
 		return nil
 	})
@@ -283,7 +294,7 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	// Remove the learner even if its host is unreachable, because etcd allows only one. Remove it before k0s stops: if it has
 	// just become a voter, stopping it first could cost the quorum.
 	if err == nil {
-		if err := cp.api.etcd.RemoveIdle(ctx, member); err != nil {
+		if err := cp.changeMember(ctx, Etcd.RemoveIdle, member); err != nil {
 			return partlyJoined(err)
 		}
 	}

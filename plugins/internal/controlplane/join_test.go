@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -51,7 +52,7 @@ func joinWorld(t *testing.T, members ...etcd.Member) (*machinetest.World, *Contr
 func compared(t *testing.T, w *machinetest.World, e *etcdtest.Cluster) *ControlPlane {
 	t.Helper()
 	cp := inspect(t, w, e, apiWith())
-	machinetest.ExpectProblems(t, cp.CompareMembers(t.Context(), e.List()))
+	machinetest.ExpectProblems(t, cp.CompareMembers(e.List()))
 	w.Hosts["10.10.0.2"].Forget()
 	return cp
 }
@@ -113,7 +114,7 @@ func TestHostsJoinThroughTheSeed(t *testing.T) {
 			for role, want := range map[string]string{"controller": c.controller, "worker": c.worker} {
 				token, err := cp.createToken(t.Context(), role, 1)
 				if err == nil {
-					err = cp.Controllers[1].K0s.WriteToken(t.Context(), *token)
+					err = cp.Controllers()[1].K0s.WriteToken(t.Context(), *token)
 				}
 				if err != nil {
 					t.Fatal(err)
@@ -208,7 +209,7 @@ func TestInterruptedJoins(t *testing.T) {
 			h := w.Hosts[address]
 			c.change(h)
 			cluster := compared(t, w, e)
-			newcomers, err := cluster.stopNewcomers(t.Context(), cluster.Controllers[1:])
+			newcomers, err := cluster.stopNewcomers(t.Context(), cluster.Controllers()[1:])
 			if got := names(newcomers); err != nil || got != c.newcomers {
 				t.Errorf("newcomers: got %s, %v", got, err)
 			}
@@ -247,7 +248,7 @@ func TestAbandon(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, cluster, e := joinWorld(t, c.members...)
-			if err := cluster.undoJoin(t.Context(), cluster.Controllers[1]); err != nil {
+			if err := cluster.undoJoin(t.Context(), cluster.Controllers()[1]); err != nil {
 				t.Error(err)
 			}
 			if got := w.Hosts["10.10.1.2"].Did(); got != c.did {
@@ -262,14 +263,14 @@ func TestAbandon(t *testing.T) {
 		w, cluster, _ := joinWorld(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := cluster.undoJoin(ctx, cluster.Controllers[1]); err != nil || w.Hosts["10.10.1.2"].Did() != "" {
+		if err := cluster.undoJoin(ctx, cluster.Controllers()[1]); err != nil || w.Hosts["10.10.1.2"].Did() != "" {
 			t.Errorf("got %v after %s", err, w.Hosts["10.10.1.2"].Did())
 		}
 	})
 	t.Run("k0s can't be stopped", func(t *testing.T) {
 		w, cluster, _ := joinWorld(t)
 		w.Hosts["10.10.1.2"].Fail["stop k0scontroller"] = machinetest.ErrBroken
-		err := cluster.undoJoin(t.Context(), cluster.Controllers[1])
+		err := cluster.undoJoin(t.Context(), cluster.Controllers()[1])
 		if err == nil || !strings.HasPrefix(err.Error(), "root@10.10.1.2:22 is only partly joined: broken") {
 			t.Errorf("got %v", err)
 		}
@@ -290,7 +291,7 @@ func TestEnter(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, cluster, e := joinWorld(t, c.joiner)
 			e.Behind = c.behind
-			m := cluster.Controllers[1]
+			m := cluster.Controllers()[1]
 			err := cluster.enter(t.Context(), m)
 			if c.fails == "" && (err != nil || !m.Voter || e.List()[1].Learner) {
 				t.Errorf("got %v, members %v", err, e.List())
@@ -347,8 +348,8 @@ func TestCheck(t *testing.T) {
 	}{
 		"one controller":                 {nil, nil, nil},
 		"interrupted join":               {[]etcd.Member{etcdtest.Learner(2, "", "10.10.1.2")}, nil, nil},
-		"learner that isn't in the file": {[]etcd.Member{etcdtest.Learner(9, "", "10.10.9.2")}, nil, []string{"root@10.10.0.2:22: unstarted member 9 is still a learner"}},
-		"alarm":                          {nil, nospace, []string{"etcd alarm NOSPACE on 1"}},
+		"learner that isn't in the file": {[]etcd.Member{etcdtest.Learner(9, "", "10.10.9.2")}, nil, []string{"unstarted member 9 is still a learner"}},
+		"alarm":                          {nil, nospace, []string{"etcd alarm NOSPACE on cp1"}},
 		"learner and alarm":              {[]etcd.Member{etcdtest.Learner(9, "", "10.10.9.2")}, nospace, []string{"learner", "alarm"}},
 		"alarm, but nothing to join":     {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2")}, nospace, nil},
 	} {
@@ -359,7 +360,7 @@ func TestCheck(t *testing.T) {
 			}
 			e.Alarms = c.alarms
 			cluster := inspect(t, w, e, apiWith())
-			machinetest.ExpectProblems(t, cluster.Check(t.Context()), c.want...)
+			machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})), c.want...)
 			if !cluster.known {
 				t.Error("the members aren't known")
 			}
@@ -369,15 +370,12 @@ func TestCheck(t *testing.T) {
 	t.Run("without quorum", func(t *testing.T) {
 		w, _, e := joinWorld(t)
 		cluster := inspect(t, w, e, apiWith())
-		e.Err = errors.New("listing etcd members: etcdserver: request timed out")
-		ctx, cancel := context.WithTimeout(t.Context(), cluster.Timeout)
-		defer cancel()
-		machinetest.ExpectProblems(t, cluster.Check(ctx),
-			"root@10.10.0.2:22: listing etcd members: etcdserver: request timed out (context deadline exceeded): bring the failed controllers back")
+		e.Leader = 0
+		machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})), "etcd has lost its quorum")
 	})
 	t.Run("no control plane", func(t *testing.T) {
 		cluster := inspect(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-		machinetest.ExpectProblems(t, cluster.Check(t.Context()))
+		machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})))
 	})
 }
 
@@ -395,11 +393,11 @@ func TestEnterRemovesMemberOfStoppedHost(t *testing.T) {
 		}
 		return "", map[bool]error{true: machinetest.ErrBroken}[strings.HasSuffix(command, " status -o json")]
 	}
-	if _, err := c.prepareJoin(t.Context(), c.Controllers[1:2]); err != nil {
+	if _, err := c.prepareJoin(t.Context(), c.Controllers()[1:2]); err != nil {
 		t.Fatal(err)
 	}
 	e.Add(etcdtest.Learner(2, "", "10.10.1.2"))
-	if err := c.enter(t.Context(), c.Controllers[1]); !errors.Is(err, machinetest.ErrBroken) || !started {
+	if err := c.enter(t.Context(), c.Controllers()[1]); !errors.Is(err, machinetest.ErrBroken) || !started {
 		t.Errorf("got %v", err)
 	}
 	if got := e.Did(); got != "1 removes idle 2" {
@@ -417,7 +415,7 @@ func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
 	h.State.Services[k0s.ControllerService] = "active"
 	h.State.K0sPath, h.State.K0sVersion = k0s.DefaultBinary, "v1.36.3+k0s.2"
 	c := compared(t, w, e) // finds no problems
-	if _, err := c.prepareJoin(t.Context(), c.Controllers[1:2]); err != nil {
+	if _, err := c.prepareJoin(t.Context(), c.Controllers()[1:2]); err != nil {
 		t.Fatal(err)
 	}
 	order := regexp.MustCompile(`(?s)stop k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-.*k0s reset\n.*write /etc/k0s/kubectl-ha.token\n`)
@@ -429,7 +427,7 @@ func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
 func TestAbandonRemovesLearnerOfUnreachableHost(t *testing.T) {
 	w, c, e := joinWorld(t, etcdtest.Learner(2, "cp2", "10.10.1.2"))
 	w.Hosts["10.10.1.2"].Fail["stop k0scontroller"] = machinetest.ErrBroken
-	err := c.undoJoin(t.Context(), c.Controllers[1])
+	err := c.undoJoin(t.Context(), c.Controllers()[1])
 	if err == nil || !strings.Contains(err.Error(), "is only partly joined: broken") {
 		t.Errorf("got %v", err)
 	}
@@ -440,7 +438,7 @@ func TestAbandonRemovesLearnerOfUnreachableHost(t *testing.T) {
 
 func TestLostConnectionIsNotBlamedOnK0s(t *testing.T) {
 	_, cluster, _ := joinWorld(t)
-	if err := cluster.Controllers[1].explain(t.Context(), host.ErrDisconnected); strings.Contains(err.Error(), "journalctl") {
+	if err := cluster.Controllers()[1].explain(t.Context(), host.ErrDisconnected); strings.Contains(err.Error(), "journalctl") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -7,16 +7,21 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Locate finds the addresses that the cluster uses for unreachable controllers, if the file only says how to connect to them. Without these
-// addresses, we can't tell which etcd members they are. The ConfigMap kubectl-ha has them from earlier runs.
-func (cp *ControlPlane) Locate(ctx context.Context) {
-	lost := slices.DeleteFunc(slices.Clone(cp.Unreachable), func(m *Controller) bool { return m.Entry.PrivateAddress != "" })
-	if len(lost) == 0 {
+// locate finds the addresses that the cluster uses for unreachable controllers, if the file only says how to connect to
+// them. Without these addresses, we can't tell which etcd members they are. The ConfigMap kubectl-ha has them from
+// earlier runs.
+func (cp *ControlPlane) locate(ctx context.Context) {
+	lost := machine.Filter(cp.Unreachable(), func(m *Controller) bool { return m.Entry.PrivateAddress == "" })
+	witness := cp.witness()
+	if len(lost) == 0 || witness == nil || !witness.Seen.Serving() {
 		return
 	}
-	k, err := cp.API(ctx)
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	k, err := witness.API(ctx)
 	if err != nil {
 		return // later steps need the API and report that
 	}
@@ -33,9 +38,9 @@ func (cp *ControlPlane) Locate(ctx context.Context) {
 		for _, h := range saved.Cluster.Controllers() {
 			address, err := netip.ParseAddr(h.Address())
 			// Otherwise, whoever can write the ConfigMap could make ha-eject remove a working controller's member.
-			unused := !slices.ContainsFunc(cp.Controllers, func(other *Controller) bool { return other.Address == address })
+			unused := !slices.ContainsFunc(cp.Controllers(), func(other *Controller) bool { return other.Address == address })
 			if err == nil && unused && h.Conn.LeadsTo(m.Entry.Conn) {
-				m.Address = address
+				m.Address, m.Seen.Address = address, address
 			}
 		}
 	}

@@ -56,16 +56,18 @@ func (m *Controller) Moved(id uint64, members []etcd.Member) (Move, bool) {
 	return Move{}, false
 }
 
-// movedFrom reports whether the host seems to have the data of a member, although its etcd doesn't say so.
-func (m *Controller) movedFrom(member etcd.Member) bool {
+// replaces reports whether the host seems to have been a member's, although its etcd doesn't say so. It may have moved,
+// or have been reinstalled.
+func (m *Controller) replaces(member etcd.Member) bool {
 	configured, _ := ipaddr.Parse(m.Config.PeerAddress())
-	return m.EtcdData && m.member == 0 && (member.HasAddress(configured) || strings.EqualFold(member.Name, m.Name()))
+	resembles := m.EtcdData && member.HasAddress(configured) || m.Inspected && strings.EqualFold(member.Name, m.Name())
+	return resembles && m.member == 0
 }
 
 // CheckMoves returns the reasons to doubt that the hosts have really moved.
 func (cp *ControlPlane) CheckMoves(ctx context.Context, moves []Move) []error {
 	return machine.Problems(machine.Each(ctx, moves, cp.Parallel, func(ctx context.Context, v Move) error {
-		if err := v.check(cp.Controllers); err != nil {
+		if err := v.check(cp.Controllers()); err != nil {
 			return err
 		}
 		taken := slices.ContainsFunc(moves, func(other Move) bool { return other.Address == v.From })

@@ -21,11 +21,15 @@ func (cp *ControlPlane) Nodes(ctx context.Context) ([]kube.Node, error) {
 
 // WorkerNodes lists the Nodes of workers. A controller's Node also needs an EtcdMember: any kubelet can set the label.
 func (cp *ControlPlane) WorkerNodes(ctx context.Context) ([]kube.Node, error) {
-	nodes, err := cp.Nodes(ctx)
+	k, err := cp.API(ctx)
 	if err != nil {
 		return nil, err
 	}
-	members, err := cp.api.kube.EtcdMembers(ctx)
+	nodes, err := k.Nodes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	members, err := k.EtcdMembers(ctx)
 	return slices.DeleteFunc(nodes, func(n kube.Node) bool {
 		return n.ControlPlane && slices.ContainsFunc(members, func(m kube.EtcdMember) bool { return m.Node() == n.Name })
 	}), err

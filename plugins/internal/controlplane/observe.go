@@ -3,8 +3,10 @@ package controlplane
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -33,38 +35,65 @@ func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *h
 			first.Do(func() { use(k) })
 		}
 	}
-	var asking sync.WaitGroup
-	observed := map[*Controller]*health.Controller{}
-	observeNew := func() {
-		for _, m := range cp.hosts {
-			if observed[m] == nil && !m.leftOut {
-				c := &health.Controller{}
-				observed[m] = c
-				asking.Go(func() { *c = cp.observe(ctx, m, ifReady) })
-			}
-		}
+	for _, m := range cp.involved() {
+		m.member = 0 // it may have been reset since
 	}
-	observeNew()
-	s.Etcd, _ = cp.Poll(ctx, cp.Inspected()...)
-	observeNew() // Poll has connected to the members that aren't in the file
-	asking.Wait()
-	for _, m := range cp.hosts {
-		if c := observed[m]; c != nil {
-			c.MemberID, c.Listed = m.member, slices.Contains(cp.File.Cluster.Hosts, m.Entry)
-			if _, responds := s.Etcd.Views[m.member]; !responds {
-				c.MemberID = 0
-			}
-			c.EtcdData = c.EtcdData || c.MemberID != 0 // a join may have continued since the inspection
-			asking.Go(func() { cp.investigate(ctx, m, c, s.Etcd) })
-		}
+	s.Etcd = cp.observeEach(ctx, cp.involved(), ifReady)
+	cp.locate(ctx)
+	tried := len(cp.unlistedHosts)
+	if cp.connectUnlistedMembers(ctx, s.Etcd); len(cp.unlistedHosts) > tried {
+		s.Etcd = cp.observeEach(ctx, cp.unlistedHosts[tried:], ifReady)
 	}
-	asking.Wait()
-	for _, m := range cp.hosts {
-		if c := observed[m]; c != nil {
-			s.Controllers = append(s.Controllers, *c)
+	cp.explainSilence(s.Etcd)
+
+	witness := cp.witness()
+	_ = machine.Each(ctx, cp.involved(), 0, func(ctx context.Context, m *Controller) error {
+		m.Seen.Listed = slices.Contains(cp.hosts, m)
+		if _, responds := s.Etcd.Views[m.member]; responds {
+			m.Seen.MemberID, m.Seen.EtcdData = m.member, true // a join may have continued since the inspection
+		}
+		if m.Seen.SSH == nil {
+			cp.investigate(ctx, m)
+		} else if witness != nil {
+			cp.observeFrom(ctx, witness, &m.Seen, s.Etcd.Members)
+		}
+		return nil
+	})
+	for _, m := range cp.involved() {
+		s.Controllers = append(s.Controllers, m.Seen)
+	}
+	return s
+}
+
+// observeEach sets Controller.Seen on these hosts. Meanwhile, it asks all etcd members.
+func (cp *ControlPlane) observeEach(ctx context.Context, hosts []*Controller, ifReady func(*kube.Cluster)) etcd.State {
+	var observing sync.WaitGroup
+	defer observing.Wait()
+	giveUp := make([]context.CancelCauseFunc, len(hosts))
+	for i, m := range hosts {
+		var hope context.Context
+		hope, giveUp[i] = context.WithCancelCause(ctx)
+		observing.Go(func() {
+			defer giveUp[i](nil)
+			m.Seen = cp.observe(ctx, m, func() (ready, agents *health.Cause) { return cp.observeAPI(hope, m, ifReady) })
+		})
+	}
+	s, _, _ := cp.Ask(ctx, cp.Inspected()) // s.Silent has the errors
+	for i, m := range hosts {
+		if view, responds := s.Views[m.member]; responds && view.Status.Leader == 0 {
+			giveUp[i](errors.New("its etcd has no leader")) // its API server would need seconds to say that
 		}
 	}
 	return s
+}
+
+// witness returns a reachable controller, if possible one whose API server is ready. It's nil if there's none.
+func (cp *ControlPlane) witness() *Controller {
+	controllers := cp.Controllers()
+	if len(controllers) == 0 {
+		return nil
+	}
+	return controllers[max(0, slices.IndexFunc(controllers, func(m *Controller) bool { return m.Seen.Serving() }))]
 }
 
 // WithPatience returns a context that ends when an answer takes too long.
@@ -73,7 +102,8 @@ func (cp *ControlPlane) WithPatience(ctx context.Context) (context.Context, cont
 }
 
 // observe returns the state of a controller, except for what etcd knows.
-func (cp *ControlPlane) observe(ctx context.Context, m *Controller, ifReady func(*kube.Cluster)) health.Controller {
+func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
+	observeAPI func() (ready, agents *health.Cause)) health.Controller {
 	c := health.Controller{Host: m.Observed(), Address: m.Address, Zone: m.Entry.Labels()[corev1.LabelTopologyZone]}
 	if !m.Inspected {
 		c.Address, _ = ipaddr.Parse(m.Entry.Address())
@@ -89,7 +119,7 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller, ifReady func
 	ctx, cancel := cp.WithPatience(ctx)
 	defer cancel()
 	var asking sync.WaitGroup
-	asking.Go(func() { c.API, c.Konnectivity = cp.observeAPI(ctx, m, ifReady) })
+	asking.Go(func() { c.API, c.Konnectivity = observeAPI() })
 	state, err := m.K0s.State(ctx, cli.LockPath)
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))
@@ -115,43 +145,92 @@ func recordOf(note *k0s.Note, updating bool) *health.Record {
 
 func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
 	ifReady func(*kube.Cluster)) (ready, agents *health.Cause) {
-	k, err := cp.connect.API(ctx, m, m.Conn.DialContext)
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	k, err := m.API(ctx)
 	if err != nil {
 		return machine.CauseOf(err), nil
 	}
-	defer k.Close()
 	var asking sync.WaitGroup
 	asking.Go(func() { agents = machine.CauseOf(k.CheckKonnectivity(ctx)) })
-	if ready = machine.CauseOf(k.Ready(ctx)); ready == nil {
+	if ready = machine.CauseOf(m.Ready(ctx)); ready == nil {
 		ifReady(k)
 	}
 	asking.Wait()
 	return ready, agents
 }
 
-// investigate looks for more evidence about a controller that doesn't work.
-func (cp *ControlPlane) investigate(ctx context.Context, m *Controller, c *health.Controller, s etcd.State) {
+// observeFrom checks the API server of a controller that SSH can't reach, from another one.
+func (cp *ControlPlane) observeFrom(ctx context.Context, from *Controller, c *health.Controller, members []etcd.Member) {
 	ctx, cancel := cp.WithPatience(ctx)
 	defer cancel()
-	switch {
-	case c.SSH != nil && len(cp.Controllers) > 0:
-		address := c.Address
-		if member, found := c.Member(s.Members); found {
-			address, _ = peerAddress(member)
-		}
-		c.Serves = address.IsValid() && machine.CompletesHandshake(ctx, cp.Controllers[0].Conn, cp.APIServerAt(address))
-	case c.SSH == nil && m.Starts() && (c.API != nil || c.MemberID == 0 || len(c.Missing) > 0):
-		var asking sync.WaitGroup
+	address := c.Address
+	if member, found := c.Member(members); found {
+		address, _ = peerAddress(member)
+	}
+	if c.Serves = address.IsValid() && machine.CompletesHandshake(ctx, from.Conn, cp.APIServerAt(address)); c.Serves {
+		c.Doubt = machine.CauseOf(from.checkAPIServer(ctx, cp.APIServerAt(address)))
+	}
+}
+
+// checkAPIServer returns an error unless the API server at an address is ready, and has the same version as the host's.
+func (m *Controller) checkAPIServer(ctx context.Context, address string) error {
+	ours, err := m.API(ctx)
+	if err != nil {
+		return err
+	}
+	theirs, err := m.connect.API(ctx, m, func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return m.Conn.DialContext(ctx, network, address)
+	})
+	if err != nil {
+		return err
+	}
+	defer theirs.Close()
+	if err := theirs.Ready(ctx); err != nil {
+		return err
+	}
+	want, err := kube.ServerVersion(ctx, ours.Client.Discovery().RESTClient())
+	if err != nil {
+		return err
+	}
+	got, err := kube.ServerVersion(ctx, theirs.Client.Discovery().RESTClient())
+	if err == nil && got != want {
+		err = fmt.Errorf("its API server runs %s, but others run %s: finish the upgrade first", got, want)
+	}
+	return err
+}
+
+// storedTimeout limits how long reading etcd's files may take. That needs about 20 round trips.
+const storedTimeout = 30 * time.Second
+
+// investigate looks for more evidence about a reachable controller that doesn't work.
+func (cp *ControlPlane) investigate(ctx context.Context, m *Controller) {
+	c := &m.Seen
+	patient, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	var asking sync.WaitGroup
+	defer asking.Wait()
+	if c.EtcdData && c.MemberID == 0 && !cp.isForeign(m) {
+		asking.Go(func() { c.AwaitsPeers = machine.CompletesHandshake(patient, m.Conn, etcd.PeerAt(m.Address)) })
 		asking.Go(func() {
-			crashing, _ := m.K0s.Crashing(ctx, k0s.ControllerService) // without an answer, it may be starting
-			c.Crashing = len(crashing) > 0
+			ctx, cancel := context.WithTimeout(ctx, storedTimeout)
+			defer cancel()
+			if view, err := m.StoredView(ctx); err == nil { // otherwise, k0s's log says what's wrong with them
+				c.Stored = &view
+			}
 		})
-		if c.API == nil && len(c.Missing) > 0 {
-			c.LastError = m.K0s.ComponentError(ctx, c.Missing[0])
-		} else {
-			c.LastError = m.K0s.StartError(ctx, k0s.ControllerService)
-		}
-		asking.Wait()
+	}
+	if !m.Starts() || c.API == nil && c.MemberID != 0 && len(c.Missing) == 0 {
+		return
+	}
+	asking.Go(func() {
+		crashing, _ := m.K0s.Crashing(patient, k0s.ControllerService) // without an answer, it may be starting
+		c.Crashing = len(crashing) > 0
+	})
+	if c.API == nil && len(c.Missing) > 0 {
+		c.LastError = m.K0s.ComponentError(patient, c.Missing[0])
+	} else {
+		c.LastError = m.K0s.StartError(patient, k0s.ControllerService)
 	}
 }
 
@@ -173,12 +252,12 @@ func (m *Controller) components(facts *host.Facts) (enabled, missing []string) {
 }
 
 // Performance reads what etcd has measured on each controller, by the controller's name.
-func (cp *ControlPlane) Performance(ctx context.Context, controllers []*Controller) map[string]*etcd.Performance {
+func (cp *ControlPlane) Performance(ctx context.Context) map[string]*etcd.Performance {
 	ctx, cancel := cp.WithPatience(ctx)
 	defer cancel()
 	var mu sync.Mutex
 	measured := map[string]*etcd.Performance{}
-	_ = machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *Controller) error {
+	_ = machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
 		p, err := etcd.ReadPerformance(ctx, m.Conn, m.Entry.DataDirOrDefault())
 		mu.Lock()
 		defer mu.Unlock()
@@ -188,12 +267,13 @@ func (cp *ControlPlane) Performance(ctx context.Context, controllers []*Controll
 	return measured
 }
 
-// Client returns the client of an etcd member that has responded, or nil.
-func (cp *ControlPlane) Client(member uint64) Etcd {
-	for _, m := range cp.hosts {
-		if m.member == member {
-			return m.etcd
+// Clients returns the clients of the etcd members that have responded in the latest snapshot, by member ID.
+func (cp *ControlPlane) Clients(ctx context.Context) map[uint64]Etcd {
+	clients := map[uint64]Etcd{}
+	for _, m := range cp.Inspected() {
+		if m.Seen.MemberID != 0 {
+			clients[m.Seen.MemberID], _ = m.Etcd(ctx) // it's already connected
 		}
 	}
-	return nil
+	return clients
 }

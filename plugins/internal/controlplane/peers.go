@@ -35,7 +35,7 @@ func (cp *ControlPlane) othersThan(m *Controller) []string {
 
 // isPeer reports whether keepalived on all other controllers knows the controller.
 func (cp *ControlPlane) isPeer(m *Controller) bool {
-	return !slices.ContainsFunc(cp.Controllers, func(other *Controller) bool {
+	return !slices.ContainsFunc(cp.Controllers(), func(other *Controller) bool {
 		return other != m && other.Config != nil && !other.Config.HasPeer(m.Address.String())
 	})
 }
@@ -43,9 +43,9 @@ func (cp *ControlPlane) isPeer(m *Controller) bool {
 // checkCPLB returns the reasons why the running control plane's own load balancing isn't the one in the cluster file, or can't be updated.
 func (cp *ControlPlane) checkCPLB() []error {
 	lb := cp.File.LoadBalancer
-	on := slices.ContainsFunc(cp.Controllers, func(m *Controller) bool { return m.Config.CPLB() }) // after an interrupted join, it's off on some
+	on := slices.ContainsFunc(cp.Controllers(), func(m *Controller) bool { return m.Config.CPLB() }) // after an interrupted join, it's off on some
 	var problems []error
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if m.New || m.Config == nil {
 			continue
 		}
@@ -102,7 +102,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 	if !cp.File.LoadBalancer.CPLB {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(cp.Controllers), func(m *Controller) bool {
+	return slices.DeleteFunc(slices.Clone(cp.Controllers()), func(m *Controller) bool {
 		if m.Config == nil || !m.Config.Unicast() {
 			return true
 		}
@@ -180,7 +180,7 @@ func (cp *ControlPlane) ObserveAddress(ctx context.Context) *health.VirtualAddre
 	for _, m := range cp.Holders(ctx) {
 		holders = append(holders, m.Name())
 	}
-	for _, m := range cp.Unreachable {
+	for _, m := range cp.Unreachable() {
 		unreachable = append(unreachable, m.Entry.Conn.String())
 	}
 	lb := cp.File.LoadBalancer
@@ -196,7 +196,7 @@ func (cp *ControlPlane) ObserveAddress(ctx context.Context) *health.VirtualAddre
 
 // Holders returns the controllers that have the load balancer's address now.
 func (cp *ControlPlane) Holders(ctx context.Context) []*Controller {
-	return cp.HoldersAmong(ctx, cp.Controllers)
+	return cp.HoldersAmong(ctx, cp.Controllers())
 }
 
 // HoldersAmong returns those of the given controllers that have the load balancer's address now.

@@ -37,7 +37,7 @@ func inspectCPLB(t *testing.T, peers map[string]string) (*machinetest.World, *Co
 			"keepalived: {vrrpInstances: [{virtualIPs: [10.10.4.100/16], authPass: a, unicastSourceIP: %[1]s, unicastPeers: [%[2]s]}]}}}}\n", address, list)
 	}
 	cp := inspect(t, w, etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")), nil)
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		m.Voter = !m.New
 	}
 	return w, cp
@@ -55,7 +55,7 @@ func TestJoinerDoesNotTakeTheVirtualAddress(t *testing.T) {
 		"the others know it":       {map[string]string{"10.10.0.2": "10.10.1.2, 10.10.2.2", "10.10.1.2": "10.10.0.2, 10.10.2.2"}, true},
 	} {
 		_, cp := inspectCPLB(t, c.peers)
-		object := cp.newConfig(cp.Controllers[2])
+		object := cp.newConfig(cp.Controllers()[2])
 		if object.CPLB() != c.want || !object.HasPeer("10.10.0.2") || !object.HasPeer("10.10.1.2") || object.UnicastSource() != "10.10.2.2" ||
 			object.ExternalAddress() != "" || slices.Contains(object.SANs(), "10.10.4.100") == c.want {
 			t.Errorf("%s: got %v", name, object)
@@ -74,7 +74,7 @@ func TestPeersAreOnlyUpdatedIfTheyChange(t *testing.T) {
 		"one leaves": {map[string]string{"10.10.0.2": "10.10.1.2, 10.10.2.2", "10.10.1.2": "10.10.0.2"}, 2, "cp1"},
 	} {
 		_, cp := inspectCPLB(t, c.peers)
-		cp.Controllers = cp.Controllers[:c.left]
+		only(cp, cp.Controllers()[:c.left]...)
 		if got := names(cp.withOldPeers()); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
@@ -84,7 +84,7 @@ func TestPeersAreOnlyUpdatedIfTheyChange(t *testing.T) {
 // If etcd tolerates no failure, a restart would interrupt the API. Former peers are no reason for that.
 func TestFormerPeersAreNoReasonToLoseTheQuorum(t *testing.T) {
 	w, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2, 10.10.2.2", "10.10.1.2": "10.10.0.2, 10.10.2.2"})
-	cp.Controllers = cp.Controllers[:2]
+	only(cp, cp.Controllers()[:2]...)
 	if err := UpdatePeers("", cp).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -108,11 +108,11 @@ func TestJoinNeedsAllPeers(t *testing.T) {
 
 func TestRunningClusterNeedsTheSameLoadBalancing(t *testing.T) {
 	w, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2"})
-	interrupted := *cp.Controllers[0] // joined, but its load balancing is still off
-	interrupted.Config = interrupted.Config.WithCPLB(false)
-	cp.Controllers = append([]*Controller{&interrupted}, cp.Controllers...)
+	interrupted := cp.newController(cp.Seed.Machine) // joined, but its load balancing is still off
+	interrupted.Config = cp.Seed.Config.WithCPLB(false)
+	cp.hosts = append([]*Controller{interrupted}, cp.hosts...)
 	machinetest.ExpectProblems(t, cp.CheckK0s())
-	cp.Controllers = cp.Controllers[1:]
+	cp.hosts = cp.hosts[1:]
 	cp.File.LoadBalancer.Address = "10.10.4.101"
 	machinetest.ExpectProblems(t, cp.CheckK0s(), "doesn't have the address 10.10.4.101")
 	if said := w.Said(); said != "" {
@@ -123,7 +123,7 @@ func TestRunningClusterNeedsTheSameLoadBalancing(t *testing.T) {
 // k0s can hang while it stops. keepalived would then keep the address, although the API server has already stopped.
 func TestControllerReleasesTheAddressBeforeItStops(t *testing.T) {
 	w, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2"})
-	m := cp.Controllers[0]
+	m := cp.Controllers()[0]
 	h := w.Hosts["10.10.0.2"]
 	for balances, want := range map[bool]int{true: 2, false: 1} {
 		h.Forget()

@@ -14,28 +14,34 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Poll asks every reachable etcd member for its view, each through its own host. It works without a quorum. It returns the combined
-// state, and the clients by member ID. Pass controllers that are no longer part of cp as others.
-func (cp *ControlPlane) Poll(ctx context.Context, others ...*Controller) (etcd.State, map[uint64]Etcd) {
-	asked := slices.Concat(cp.Controllers, cp.unlistedHosts, others)
-	s, clients, _ := cp.Ask(ctx, asked) // s.Silent has the errors
-	if unlisted := cp.connectUnlistedMembers(ctx, s, others); len(unlisted) > 0 {
-		s, clients, _ = cp.Ask(ctx, append(asked, unlisted...))
+// Poll asks every reachable etcd member for its view, each through its own host. It works without a quorum. It returns
+// the combined state, and the clients by member ID.
+func (cp *ControlPlane) Poll(ctx context.Context) (etcd.State, map[uint64]Etcd) {
+	s, clients, _ := cp.Ask(ctx, cp.Inspected()) // s.Silent has the errors
+	if cp.connectUnlistedMembers(ctx, s) {
+		s, clients, _ = cp.Ask(ctx, cp.Inspected())
 	}
-	for _, m := range slices.Concat(cp.Unreachable, cp.unlistedHosts) {
+	cp.explainSilence(s)
+	return s, clients
+}
+
+// explainSilence adds to the state why the hosts of members are unreachable.
+func (cp *ControlPlane) explainSilence(s etcd.State) {
+	for _, m := range cp.involved() {
 		for _, member := range s.Members {
 			if !m.Inspected && m.Runs(member) {
 				s.Silent[member.ID] = m.Problem
 			}
 		}
 	}
-	return s, clients
 }
 
 // ReadyMembers returns the members that TolerateReady tolerates.
 func (cp *ControlPlane) ReadyMembers(members []etcd.Member) []etcd.Member {
-	return slices.DeleteFunc(slices.Clone(members), func(member etcd.Member) bool {
-		return !slices.ContainsFunc(cp.Unreachable, func(m *Controller) bool { return m.apiReady && m.Runs(member) })
+	return machine.Filter(members, func(member etcd.Member) bool {
+		return slices.ContainsFunc(cp.Unreachable(), func(m *Controller) bool {
+			return m.Part == machine.Tolerated && m.Seen.Serves && m.Runs(member)
+		})
 	})
 }
 
@@ -51,7 +57,7 @@ func (cp *ControlPlane) Ask(ctx context.Context, controllers []*Controller) (etc
 	var views []etcd.View
 	clients, failures := map[uint64]Etcd{}, map[*Controller]error{}
 	err := machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
-		view, err := cp.ask(ctx, m)
+		view, client, err := cp.ask(ctx, m)
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -60,7 +66,7 @@ func (cp *ControlPlane) Ask(ctx context.Context, controllers []*Controller) (etc
 		}
 		views = append(views, view)
 		m.member = view.Status.ID
-		clients[m.member] = m.etcd
+		clients[m.member] = client
 		return nil
 	})
 	s := etcd.NewState(views)
@@ -74,22 +80,20 @@ func (cp *ControlPlane) Ask(ctx context.Context, controllers []*Controller) (etc
 	return s, clients, err
 }
 
-// connectUnlistedMembers connects to members that aren't in the file, with the settings of the hosts that are. It returns the hosts that it
-// could inspect.
-func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State, others []*Controller) []*Controller {
+// connectUnlistedMembers connects to members that aren't in the file, with the settings of the hosts that are. It
+// reports whether it could inspect one.
+func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State) bool {
 	var hosts []*Controller
 	for _, member := range s.Members {
 		_, answered := s.Views[member.ID]
 		address, err := peerAddress(member)
-		isHost := func(m *Controller) bool { return m.Runs(member) || m.movedFrom(member) }
-		tried := slices.ContainsFunc(slices.Concat(cp.hosts, others), isHost)
-		if answered || tried || err != nil {
-			continue
+		isHost := func(m *Controller) bool { return m.Runs(member) || m.replaces(member) }
+		if !answered && err == nil && !slices.ContainsFunc(cp.all(), isHost) {
+			hosts = append(hosts, cp.unlisted(address))
 		}
-		hosts = append(hosts, cp.unlisted(address))
 	}
 	if len(hosts) == 0 {
-		return nil // other goroutines may be reading cp.hosts
+		return false // other goroutines may be reading cp.unlistedHosts
 	}
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if cp.inspectUnlisted(ctx, m); m.Problem != nil {
@@ -99,16 +103,21 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 		}
 		return nil
 	})
-	cp.hosts = append(cp.hosts, hosts...)
 	cp.unlistedHosts = append(cp.unlistedHosts, hosts...)
-	return slices.DeleteFunc(hosts, func(m *Controller) bool { return !m.Inspected })
+	return slices.ContainsFunc(hosts, isInspected)
 }
 
-// InspectUnlisted inspects a controller that isn't in the file. The caller has to verify who it is.
+// InspectUnlisted inspects a controller that isn't in the file, unless Observe has done that. The caller has to verify
+// who it is.
 func (cp *ControlPlane) InspectUnlisted(ctx context.Context, address netip.Addr) *Controller {
+	for _, m := range cp.unlistedHosts {
+		if m.Entry.Conn.Address() == address.String() {
+			return m
+		}
+	}
 	m := cp.unlisted(address)
 	cp.inspectUnlisted(ctx, m)
-	cp.hosts = append(cp.hosts, m)
+	cp.unlistedHosts = append(cp.unlistedHosts, m)
 	return m
 }
 
@@ -118,14 +127,14 @@ func (cp *ControlPlane) unlisted(address netip.Addr) *Controller {
 	if all := cp.File.Cluster.Controllers(); len(all) > 0 {
 		entry.DataDir = all[0].DataDir
 	}
-	return &Controller{Machine: &machine.Machine{Entry: entry, Discovered: true}}
+	return cp.newController(&machine.Machine{Entry: entry, Discovered: true})
 }
 
 func (cp *ControlPlane) inspectUnlisted(ctx context.Context, m *Controller) {
 	connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 		return cp.ConnectUnlisted(ctx, m.Entry)
 	}
-	cp.inspectHost(ctx, m, connect, (*Controller).inspectK0s)
+	cp.inspectHost(ctx, m, connect)
 }
 
 // ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.

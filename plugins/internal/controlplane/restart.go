@@ -3,15 +3,21 @@ package controlplane
 import (
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Limits for how long a restart waits until the other controllers are healthy.
+const (
+	readyTimeout = 20 * time.Second // one of their components may be restarting
+	startTimeout = 2 * time.Minute  // k0s may be starting there
 )
 
 // Restart returns the restart of a controller while the others serve the clients. See machine.Restart for the steps
@@ -22,10 +28,10 @@ func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine
 	r.Pause = pause
 	r.HandOver = func(ctx context.Context) error {
 		successor, err := cp.moveLeader(ctx, m)
-		if err != nil || successor == nil || cp.Seed != m {
-			return err
+		if err == nil && successor != nil && cp.Seed == m {
+			cp.SetSeed(successor)
 		}
-		return cp.UseSeed(ctx, successor)
+		return err
 	}
 	r.Await = append(r.Await, cp.awaitComponents(m))
 	return r
@@ -42,7 +48,7 @@ func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.
 	}
 	r.Await = []step.Step{{Title: "waiting for etcd", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "etcd runs on "+m.Name(), func(ctx context.Context) error {
-			_, err := cp.ask(ctx, m)
+			_, _, err := cp.ask(ctx, m)
 			return err
 		})
 	}}}
@@ -54,7 +60,7 @@ func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.
 func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.Restart {
 	r := cp.RestartBroken(m, change)
 	r.Check = func(ctx context.Context) error {
-		if view, err := cp.ask(ctx, m); err != nil || view.Status.Leader == 0 {
+		if view, _, err := cp.ask(ctx, m); err != nil || view.Status.Leader == 0 {
 			return nil //nolint:nilerr // its member isn't part of a quorum
 		}
 		return cp.awaitOthers(ctx, m, startTimeout, nil)
@@ -85,8 +91,7 @@ func (m *Controller) ChangeConfig(object config.Object) step.Step {
 
 // otherVoters returns the voters in the file, except for one.
 func (cp *ControlPlane) otherVoters(m *Controller) []*Controller {
-	excluded := func(other *Controller) bool { return other == m || !other.Voter }
-	return slices.DeleteFunc(slices.Clone(cp.Controllers), excluded)
+	return machine.Filter(cp.Controllers(), func(other *Controller) bool { return other != m && other.Voter })
 }
 
 // awaitOthers waits until the etcd members of all other controllers are healthy, and until ready succeeds for them, if
@@ -99,7 +104,10 @@ func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller, limit ti
 		return nil
 	}
 	exempt := func(member etcd.Member) bool { return m.Runs(member) || cp.isExempt(member) }
-	err := cp.awaitWithin(ctx, limit, "the other controllers are healthy", func(ctx context.Context) error {
+	limit = min(limit, cp.Timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %s", limit))
+	defer cancel()
+	err := kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
 		s, _, err := cp.Ask(ctx, others)
 		if err == nil {
 			err = etcd.CanRestart(s, exempt)

@@ -32,7 +32,7 @@ func Start(title string, cp *ControlPlane) step.Step {
 // stopped lists the members on which k0s isn't running. etcd may need all of them for its quorum.
 func (cp *ControlPlane) stopped() []*Controller {
 	var hosts []*Controller
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if cp.isMember(m) && !m.Running() {
 			hosts = append(hosts, m)
 		}
@@ -82,7 +82,7 @@ func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(cp.CompareMembers(ctx, members)...); err != nil {
+	if err := errors.Join(cp.CompareMembers(members)...); err != nil {
 		return err
 	}
 	// Later steps restart members, which is safe only while all others are healthy.
@@ -99,7 +99,7 @@ func (cp *ControlPlane) awaitReady(ctx context.Context, m *Controller) error {
 	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready", m.up); err != nil {
 		return m.explain(ctx, err)
 	}
-	if err := m.inspectK0s(ctx); err != nil {
+	if err := m.identify(ctx); err != nil {
 		return m.At(err)
 	}
 	cp.Report.Host(m.Name()).Done("ready")

@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // DesiredConfig returns the k0s.yaml that an existing member should have: the cluster file's, with the member's addresses. It keeps
@@ -29,26 +31,22 @@ func (cp *ControlPlane) InstallFlags(m *Controller) []string {
 	return nil
 }
 
-// CheckUpdate returns the reasons why k0s can't be restarted on the controllers now. It drops those from cp that aren't members.
-func (cp *ControlPlane) CheckUpdate(ctx context.Context) []error {
-	if !cp.Existed() {
-		return []error{errors.New("no reachable host is a member of a control plane: to set one up, run `kubectl ha-init -f FILE`")}
+// CheckUpdate returns the reasons why k0s can't be restarted on the controllers now. From then on, the run ignores
+// those that aren't members.
+func (cp *ControlPlane) CheckUpdate(s *health.Snapshot) []error {
+	members, problems := cp.Members(s)
+	if len(problems) > 0 {
+		return problems
 	}
-	members, err := cp.RunningMembers(ctx)
-	if err != nil {
-		return []error{err}
-	}
-	problems := slices.Concat(cp.CompareMembers(ctx, members), cp.CheckK0s(), cp.checkAPI(ctx, nil))
+	problems = slices.Concat(cp.CompareMembers(members), cp.CheckK0s(), machine.Problems(s.Objects.CheckIdle()))
 	for _, s := range cp.Unlisted {
 		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same settings: add it "+
 			"with `kubectl ha-join -f FILE %s`", s.Name, s.Address))
 	}
-	cp.Controllers = slices.DeleteFunc(cp.Controllers, func(m *Controller) bool {
-		if !m.Voter {
-			cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `kubectl ha-join -f FILE`")
-		}
-		return !m.Voter
-	})
+	for _, m := range cp.nonVoters() {
+		cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `kubectl ha-join -f FILE`")
+		m.Part = machine.Ignored
+	}
 	return append(problems, cp.checkExternalAddress()...)
 }
 

@@ -56,14 +56,14 @@ func Changed(updates []*Update) []*Update {
 // the result contains the other hosts.
 func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) (*Drift, error) {
 	d := &Drift{}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if !m.New && m.CA == cp.MainCA() {
 			d.Controllers = append(d.Controllers, &Update{
 				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags(m)...), Controller: m, Config: cp.DesiredConfig(m),
 			})
 		}
 	}
-	for _, m := range workers {
+	for _, m := range machine.Working(workers) {
 		if !m.New {
 			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation("")})
 		}
@@ -170,11 +170,10 @@ func (d *Drift) compareDynamic(ctx context.Context) (err error) {
 }
 
 func (u *Update) compareObject(ctx context.Context) (d Dynamic, err error) {
-	k, err := u.Controller.ConnectAPI(ctx)
+	k, err := u.Controller.API(ctx)
 	if err != nil {
 		return d, err
 	}
-	defer k.Close()
 	live, applied, err := k.ClusterConfig(ctx)
 	if err != nil {
 		return d, err

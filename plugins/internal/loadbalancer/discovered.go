@@ -80,7 +80,7 @@ func (h *HAProxyMachine) serves(ctx context.Context, cp *controlplane.ControlPla
 		return err == nil && fingerprint == ca
 	}
 	return slices.ContainsFunc(block.Slots, func(slot haproxy.Slot) bool {
-		return slices.ContainsFunc(cp.Controllers, func(m *controlplane.Controller) bool {
+		return slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
 			return !m.New && m.Address == slot.Address
 		})
 	})

@@ -23,6 +23,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -75,6 +76,7 @@ func newWorld(t *testing.T, servers ...string) *world {
 	}
 	w.cp = controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w.World, nil, nil))
 	w.cp.Inspect(t.Context())
+	w.cp.ChooseSeed()
 	return w
 }
 
@@ -229,8 +231,8 @@ func TestDrainAndRemove(t *testing.T) {
 				time.AfterFunc(time.Second, func() { w.change(t, "remove", all[2]) })
 			}
 			began := time.Now()
-			drain := kindOf(t, w.cp).Drain("", targetOf(w.cp.Controllers[2]))
-			for _, run := range []func(context.Context) error{drain.Run, kindOf(t, w.cp).Remove("", targetOf(w.cp.Controllers[2]), nil).Run} {
+			drain := kindOf(t, w.cp).Drain("", targetOf(w.cp.Controllers()[2]))
+			for _, run := range []func(context.Context) error{drain.Run, kindOf(t, w.cp).Remove("", targetOf(w.cp.Controllers()[2]), nil).Run} {
 				if err := run(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -257,8 +259,8 @@ func TestDrainAndRemove(t *testing.T) {
 func TestDrainKeepsTheLastServer(t *testing.T) {
 	w := newWorld(t, "10.10.2.2")
 	w.withProgram(t, program)
-	w.cp.Controllers = w.cp.Controllers[:2]
-	for _, m := range w.cp.Controllers {
+	w.cp.Controllers()[2].Part = machine.Leaving
+	for _, m := range w.cp.Controllers() {
 		m.Voter = true
 	}
 	leaving := Target{Name: "cp3", Servers: []haproxy.BackendServer{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}

@@ -27,7 +27,7 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 		return nil // the hosts already use the address
 	}
 	address := lb.Config.Address
-	found, err := resolve(ctx, cp.Controllers[0], address)
+	found, err := resolve(ctx, cp.Controllers()[0], address)
 	if err != nil {
 		return []error{err}
 	}
@@ -40,7 +40,7 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 			return nil
 		}
 	}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if slices.Contains(found, m.Address) {
 			return []error{fmt.Errorf("the load balancer's address %s belongs to the controller %s: "+
 				"set it to an address of a load balancer host", address, m.Conn.Name())}
@@ -108,7 +108,7 @@ func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *LoadBala
 			})
 		}
 	}
-	err := machine.Each(ctx, cp.Controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+	err := machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		for _, target := range targets {
 			if err := dial(ctx, m.Conn, target, !listens); err != nil {
 				return err

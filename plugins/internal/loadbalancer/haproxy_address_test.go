@@ -76,6 +76,7 @@ func TestCheckAddress(t *testing.T) {
 			c.change(w)
 			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
 			cp.Inspect(t.Context())
+			cp.ChooseSeed()
 			kind := haProxy{balanced(t, w), cp}
 			machinetest.ExpectProblems(t, kind.CheckAddress(t.Context(), cp.Machines()), c.want...)
 		})

@@ -24,10 +24,10 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" {
 		lb.None, lb.Address = false, cp.Seed.Config.ExternalAddress()
 	}
-	if !lb.External() || lb.Address == "" || lb.Command != "" || len(cp.Controllers) == 0 {
+	if !lb.External() || lb.Address == "" || lb.Command != "" || len(cp.Controllers()) == 0 {
 		return
 	}
-	from := cp.Controllers[0]
+	from := cp.Controllers()[0]
 	found, err := machine.Resolve(ctx, from.Conn, lb.Address)
 	if err != nil || len(found) == 0 {
 		return // ha-init reports it
@@ -38,14 +38,14 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 				m.Inspected && slices.Contains(m.Facts.Addresses, address)
 		})
 	}
-	lost := slices.IndexFunc(cp.Unreachable, isOneOf)
+	lost := slices.IndexFunc(cp.Unreachable(), isOneOf)
 	switch {
-	case slices.ContainsFunc(cp.Controllers, isOneOf):
+	case slices.ContainsFunc(cp.Controllers(), isOneOf):
 		lb.OnControllers = true
 	case lost >= 0 && cp.Seed != nil:
 		cp.Report.Warn(fmt.Sprintf("the cluster's address %s belongs to %s, which is unreachable: "+
 			"workers and kubectl can't connect until another controller has that address",
-			lb.Address, cp.Unreachable[lost].Entry.Conn))
+			lb.Address, cp.Unreachable()[lost].Entry.Conn))
 		lb.None = true
 		cp.SetSeed(cp.Seed)
 	default:
@@ -254,7 +254,7 @@ func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 func (k onControllers) CheckRemoval(ctx context.Context) []error {
 	cp, lb := k.cp, k.lb
 	for _, m := range cp.Inspected() {
-		if slices.Contains(cp.Controllers, m) {
+		if m.Part != machine.Leaving {
 			continue
 		}
 		found, err := machine.Resolve(ctx, m.Conn, lb.Address)

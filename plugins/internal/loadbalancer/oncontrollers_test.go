@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -29,6 +30,7 @@ func located(t *testing.T, address string, change func(w *machinetest.World)) (*
 	change(w)
 	cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
 	cp.Inspect(t.Context())
+	cp.ChooseSeed()
 	findAddress(t.Context(), cp)
 	return w, cp
 }
@@ -101,7 +103,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				w.Hosts[leaving].State.Addresses = append(w.Hosts[leaving].State.Addresses, netip.MustParseAddr(virtual))
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
-			cp.Exclude(w.File.Cluster.Hosts[0])
+			cp.Controllers()[0].Part = machine.Leaving
 			s := kindOf(t, cp).Drain("", Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
@@ -127,11 +129,11 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 func TestOwnerOfTheAddressStays(t *testing.T) {
 	const first, virtual = "10.10.0.2", "10.10.0.100"
 	for address, want := range map[string][]string{first: {"is cp1's own"}, virtual: nil} {
-		w, cp := located(t, address, func(w *machinetest.World) {
+		_, cp := located(t, address, func(w *machinetest.World) {
 			w.Hosts[first].State.Addresses = append(w.Hosts[first].State.Addresses, netip.MustParseAddr(virtual))
 		})
 		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()))
-		cp.Exclude(w.File.Cluster.Hosts[0])
+		cp.Controllers()[0].Part = machine.Leaving
 		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()), want...)
 	}
 }
@@ -159,6 +161,7 @@ func TestForgottenLoadBalancer(t *testing.T) {
 			api := &kube.Cluster{Client: fake.NewClientset(note)}
 			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
 			cp.Inspect(t.Context())
+			cp.ChooseSeed()
 			machinetest.ExpectProblems(t, kindOf(t, cp).CheckPorts(t.Context(), nil, true), c.want...)
 		})
 	}

@@ -37,7 +37,7 @@ func (unmanaged) RestartEffect() string {
 }
 
 func (k unmanaged) CheckAddress(ctx context.Context, _ []*machine.Machine) []error {
-	_, err := resolve(ctx, k.cp.Controllers[0], k.lb.Address)
+	_, err := resolve(ctx, k.cp.Controllers()[0], k.lb.Address)
 	return machine.Problems(err)
 }
 
@@ -68,10 +68,7 @@ func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error 
 	}
 	var text string
 	if err == nil {
-		err = cp.AwaitStart(ctx, "the API responds", func(ctx context.Context) (err error) {
-			text, err = k.Note(ctx)
-			return err
-		})
+		text, err = k.Note(ctx)
 	}
 	if err != nil {
 		return []error{err}
@@ -109,7 +106,7 @@ func (k none) Verification(servers Servers, _ health.Selection) (string, Check) 
 			}
 			return m.Ready(ctx)
 		}
-		return "all ready", machine.Each(ctx, k.cp.Controllers, k.cp.Parallel, ready)
+		return "all ready", machine.Each(ctx, k.cp.Controllers(), k.cp.Parallel, ready)
 	}
 }
 
@@ -134,7 +131,7 @@ func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []erro
 	if err != nil || k.cp.Existed() {
 		return k.unmanaged.CheckAddress(ctx, hosts)
 	}
-	first := k.cp.Controllers[0]
+	first := k.cp.Controllers()[0]
 	return machine.Problems(first.At(checkUnused(ctx, first.Conn, address, k.lb.Ports.KubeAPI)))
 }
 

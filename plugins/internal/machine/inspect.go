@@ -35,9 +35,11 @@ func (m *Machine) inspect(ctx context.Context, connect ConnectFunc) error {
 		return err
 	}
 	m.Conn = conn
-	if m.Facts, err = conn.Facts(ctx); err != nil {
-		return err
+	facts, err := conn.Facts(ctx)
+	if err != nil {
+		return err // the facts from an earlier inspection still name the host
 	}
+	m.Facts = facts
 	if err := m.findBinary(ctx); err != nil {
 		return err
 	}
@@ -80,8 +82,8 @@ func (m *Machine) findBinary(ctx context.Context) error {
 	return nil
 }
 
-// InspectWorkers connects to the workers and collects their state. It returns those for which that worked, and the others.
-func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.HostEntry, parallel int) (inspected, unreachable []*Machine) {
+// InspectWorkers connects to the workers and collects their state.
+func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.HostEntry, parallel int) []*Machine {
 	all := make([]*Machine, len(entries))
 	for i, entry := range entries {
 		all[i] = &Machine{Entry: entry}
@@ -90,19 +92,12 @@ func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.
 		m.Inspect(ctx, connect, m.InspectWorker)
 		return nil
 	})
-	for _, m := range all {
-		if m.Inspected {
-			inspected = append(inspected, m)
-		} else {
-			unreachable = append(unreachable, m)
-		}
-	}
-	return inspected, unreachable
+	return all
 }
 
 // Close closes the connections to the hosts.
-func Close(hosts ...[]*Machine) {
-	for _, m := range slices.Concat(hosts...) {
+func Close(hosts ...*Machine) {
+	for _, m := range hosts {
 		if m.Conn != nil {
 			_ = m.Conn.Close() // all work is done, and closing a lost connection returns an error
 		}

@@ -75,9 +75,8 @@ type Machine struct {
 	Discovered bool
 
 	Inspected bool   // Inspect succeeded
-	Problem   error  // why Inspect failed
-	Tolerated bool   // the run continues although the host is unreachable, or the Node of a worker isn't ready
-	Failure   error  // why the run continues without this worker, see EachHost
+	Part      Part   // that it has in the run
+	Problem   error  // why Inspect failed, or why its Part is Failed
 	New       bool   // it didn't belong to a cluster when it was inspected
 	CA        string // fingerprint of the cluster's CA; empty if the host doesn't belong to a cluster
 	APIServer string // URL that a worker's kubelet uses; empty if it hasn't joined
@@ -193,13 +192,7 @@ func Each[H interface{ At(err error) error }](ctx context.Context, hosts []H, pa
 
 // FilterNew returns the working hosts that didn't belong to a cluster when they were inspected.
 func FilterNew(hosts []*Machine) []*Machine {
-	var list []*Machine
-	for _, m := range Working(hosts) {
-		if m.New {
-			list = append(list, m)
-		}
-	}
-	return list
+	return Filter(hosts, func(m *Machine) bool { return m.Works() && m.New })
 }
 
 // Problems splits an error from errors.Join into its parts.

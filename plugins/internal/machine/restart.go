@@ -98,13 +98,17 @@ func (r *Restart) reach(s stage) func(context.Context) error {
 
 // goBack restores the former settings, and restarts k0s if it may be using others.
 func (r *Restart) goBack(ctx context.Context) error {
-	lost := errors.Is(r.problems[0], host.ErrDisconnected)
-	if r.Change.Undo == nil || r.stage == updated || lost || ctx.Err() != nil {
+	inUse := r.stage == restarted || r.Interrupted
+	lost := errors.Is(r.problems[0], host.ErrDisconnected) // to any host, so the new settings aren't the cause
+	if r.Change.Undo == nil || r.stage == updated || inUse && lost || ctx.Err() != nil {
 		return step.ErrIrreversible
 	}
 	r.line.Update("restoring its former settings")
 	err := r.Change.Undo(ctx)
-	if err == nil && (r.stage == restarted || r.Interrupted) {
+	if lost && errors.Is(err, host.ErrDisconnected) {
+		return step.ErrIrreversible
+	}
+	if err == nil && inUse {
 		r.line.Update("restarting with its former settings")
 		err = r.startAgain(ctx)
 	}

@@ -31,6 +31,8 @@ func TestRestart(t *testing.T) {
 		"wrong settings":   {[]int{6}, broken, false, tried + "restore check start await resume drop", "again"},
 		"can't go back":    {[]int{6, 8}, broken, false, tried + "restore check resume", "isn't finished"},
 		"lost connection":  {[]int{6}, host.ErrDisconnected, false, tried + "resume", "isn't finished"},
+		"another is lost":  {[]int{4}, host.ErrDisconnected, false, begin + "restore resume drop", "former settings again"},
+		"it's lost early":  {[]int{3, 4}, host.ErrDisconnected, false, "check save pause write restore resume", "isn't finished"},
 		"canceled":         {[]int{6}, context.Canceled, false, tried + "resume", "canceled"},
 		"can't clean up":   {[]int{8}, broken, false, tried + "resume drop resume", "broken"},
 		"rerun, no pause":  {[]int{2}, broken, true, "check save pause resume", "isn't finished"},

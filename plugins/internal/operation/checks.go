@@ -117,7 +117,7 @@ func (op *Operation) checkPorts() []error {
 		i := slices.IndexFunc(op.ControlPlane.Machines(), func(m *machine.Machine) bool { return slices.Contains(h.Facts.Addresses, m.Address) })
 		if i >= 0 {
 			problems = append(problems, fmt.Errorf("%s: it's both a controller (%s) and a load balancer on the same %s: use "+
-				"another host, or other ports in the LoadBalancer", h.Conn.Name(), op.ControlPlane.Controllers[i].Conn.Name(),
+				"another host, or other ports in the LoadBalancer", h.Conn.Name(), op.ControlPlane.Controllers()[i].Conn.Name(),
 				health.PortList(shared)))
 			continue
 		}
@@ -167,7 +167,7 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 		}
 		routes = append(routes, r)
 	}
-	controllers := op.ControlPlane.Controllers
+	controllers := op.ControlPlane.Controllers()
 	for _, a := range controllers {
 		for _, b := range controllers {
 			if a != b && !(a.Voter && b.Voter) {

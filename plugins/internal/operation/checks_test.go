@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -25,9 +26,10 @@ import (
 func inspected(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kube.Cluster) *Operation {
 	t.Helper()
 	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.Cluster = w.File
+	o.Cluster, o.NotAwaited = w.File, func(health.Controller) bool { return true }
 	op := New(&o, "kubectl test", w.Settings, controlplanetest.Connectors(w, e, api))
-	if err := op.Inspect(t.Context()); err != nil {
+	op.Inspect(t.Context())
+	if err := op.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return op

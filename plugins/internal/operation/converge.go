@@ -79,7 +79,7 @@ func (op *Operation) settled() bool {
 	unsettled := func(m *controlplane.Controller) bool { return !m.Voter || !m.Running() || m.Note != nil }
 	cp := op.ControlPlane
 	return len(cp.Unlisted) == 0 && len(machine.FilterNew(op.Hosts())) == 0 &&
-		!slices.ContainsFunc(cp.Controllers, unsettled)
+		!slices.ContainsFunc(cp.Controllers(), unsettled)
 }
 
 // CheckAll runs independent checks at the same time, and returns their problems in order.

@@ -44,7 +44,7 @@ func TestSurvey(t *testing.T) {
 				Spec:       c.lease,
 			})})
 			op.began, op.Workers = time.Now().Add(-time.Minute), nil
-			for _, m := range op.ControlPlane.Controllers {
+			for _, m := range op.ControlPlane.Controllers() {
 				m.Voter, m.Note = true, c.note
 			}
 			asked, checked := 0, 0

@@ -97,7 +97,7 @@ func (op *Operation) copyKubeletDirs() {
 	if !op.Options.Fileless() || cp.Seed == nil {
 		return
 	}
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		from := m
 		if !m.Running() {
 			from = cp.Seed
@@ -121,9 +121,9 @@ func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 	hasNodeIP := slices.ContainsFunc(kubelet, func(arg string) bool { return strings.HasPrefix(arg, "--node-ip=") })
 	for _, h := range hosts {
 		flags := shared
-		i := slices.IndexFunc(op.ControlPlane.Controllers, func(m *controlplane.Controller) bool { return m.Entry == h })
+		i := slices.IndexFunc(op.ControlPlane.Controllers(), func(m *controlplane.Controller) bool { return m.Entry == h })
 		if hasNodeIP && i >= 0 && h.RunsKubelet() {
-			flags = config.WithKubeletArgs(shared, "--node-ip="+op.ControlPlane.Controllers[i].Address.String())
+			flags = config.WithKubeletArgs(shared, "--node-ip="+op.ControlPlane.Controllers()[i].Address.String())
 		}
 		if len(flags) > 0 {
 			h.InstallFlags = flags

@@ -56,7 +56,8 @@ func discovered(t *testing.T, w certifiedWorld, text string, targets ...string) 
 		t.Fatal(err)
 	}
 	op := New(&o, "kubectl test", w.Settings, controlplanetest.Connectors(w.World, etcdtest.New(), nil))
-	if err := op.Inspect(t.Context()); err != nil {
+	op.Inspect(t.Context())
+	if err := op.Settle(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return op
@@ -117,10 +118,10 @@ func TestSettingsComeFromTheControllers(t *testing.T) {
 		"{enabled: true, keepalived: {vrrpInstances: [{virtualIPs: [192.0.2.66]}]}}}}}}\n"
 	for _, more := range []string{cplb, oneBalancer} {
 		op := discovered(t, w, oneController+more, "10.10.1.2")
-		if lb := op.LoadBalancer.Config; lb.CPLB || lb.Address != "10.10.4.10" || len(op.ControlPlane.Controllers) != 2 {
+		if lb := op.LoadBalancer.Config; lb.CPLB || lb.Address != "10.10.4.10" || len(op.ControlPlane.Controllers()) != 2 {
 			t.Errorf("got %+v, %v", lb, op.Problems())
 		}
-		for _, m := range op.ControlPlane.Controllers {
+		for _, m := range op.ControlPlane.Controllers() {
 			if m.K0s.DataDir != "/data" || m.Entry.Role != config.RoleControllerWorker || !m.Entry.NoTaints {
 				t.Errorf("%s: got %+v", m.Name(), m.Entry)
 			}

@@ -73,7 +73,7 @@ func (op *Operation) checkMembers(ctx context.Context) (string, error) {
 	s, _ := op.ControlPlane.Poll(ctx)
 	ready := op.ControlPlane.ReadyMembers(s.Members)
 	errs := []error{etcd.CanGrow(s, func(member etcd.Member) bool { return member.In(ready) })}
-	for _, m := range op.ControlPlane.Controllers {
+	for _, m := range op.ControlPlane.Controllers() {
 		if member, found := etcd.ByAddress(s.Members, m.Address); !found || member.Idle() {
 			errs = append(errs, fmt.Errorf("%s isn't an etcd voter", m.Name()))
 		}
@@ -96,9 +96,9 @@ func (op *Operation) checkNodes(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, m := range op.unreachableWorkers {
+	for _, m := range machine.Unreachable(op.Workers) {
 		if !hasNode(m, nodes) { // it's new, but that wasn't known before the API was up
-			m.Failure = m.Problem
+			m.Part = machine.Failed
 		}
 	}
 	needsNetwork := op.ControlPlane.NeedsNetwork(nodes)

@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,7 +11,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -28,15 +26,12 @@ type Join struct {
 // Grow checks that controllers can join a running control plane, runs JoinSteps, and prints the outcome.
 func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error {
 	cp := op.ControlPlane
-	if cp.Seed == nil {
-		return cli.Preflight(op.Problems())
-	}
-	members, err := cp.RunningMembers(ctx)
-	if err != nil {
-		return op.Preflight(ctx, append(op.Problems(), cp.Seed.At(err)))
+	members, problems := cp.Members(op.Snapshot)
+	if len(problems) > 0 {
+		return op.Preflight(ctx, problems)
 	}
 	join, problems := op.CheckJoin(ctx, members, g)
-	if err := cmp.Or(ctx.Err(), op.Preflight(ctx, problems)); err != nil {
+	if err := op.Preflight(ctx, problems); err != nil {
 		return err
 	}
 	return op.Converge(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {
@@ -67,7 +62,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	cp.LeaveOut(members, g.Wanted)
 	op.copyFlags(g.Unwritten)
-	cp.TolerateReady(ctx, members)
+	cp.TolerateReady(op.Snapshot, members)
 	lb.TolerateFailed(ctx)
 
 	problems := op.Problems()
@@ -76,7 +71,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 	var found []error
 	j.Release, found = machine.ChooseRelease(ctx, http.DefaultClient, cp.Machines(), cp.File.Cluster.K0s, cp.Version())
 	problems = append(problems, found...)
-	j.Controllers, found = cp.CheckGrowth(ctx, members, leaving...)
+	j.Controllers, found = cp.CheckGrowth(op.Snapshot, members, leaving...)
 	problems = append(problems, found...)
 	if found = lb.CheckConfigured(); len(found) == 0 {
 		found = lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.MemberServers))

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
 func TestPrintJoined(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
-	op := New(&Options{File: "cluster.yaml", Cluster: w.File}, "kubectl ha-join", w.Settings, controlplane.Connectors{})
+	op := inspected(t, w, nil, nil)
+	op.Options.File = "cluster.yaml"
 	var out bytes.Buffer
 	op.printJoined(&out, Join{}, step.Result{Changed: 1, Elapsed: 12 * time.Second})
 	const want = `Done in 12.0s.

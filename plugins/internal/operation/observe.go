@@ -22,8 +22,8 @@ import (
 // and never fails as a whole.
 func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	cp, lb := op.ControlPlane, op.LoadBalancer
-	listed := slices.Clone(cp.Controllers)
-	unknown := &health.Objects{Unknown: &health.Cause{Kind: health.Unreachable, Text: "no API server is ready"}}
+	listed := cp.Controllers()
+	unknown := unknownObjects()
 	objects := unknown
 	var performance map[string]*etcd.Performance
 	var balancers []health.LoadBalancer
@@ -36,7 +36,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 			question(ctx)
 		})
 	}
-	ask(func(ctx context.Context) { performance = cp.Performance(ctx, listed) })
+	ask(func(ctx context.Context) { performance = cp.Performance(ctx) })
 	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
 	s := cp.Observe(ctx, func(ready *kube.Cluster) {
 		ask(func(ctx context.Context) { objects = ObserveObjects(ctx, ready) })
@@ -62,7 +62,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	for i, c := range s.Controllers {
 		s.Controllers[i].Performance = performance[c.Name]
 	}
-	for _, m := range slices.Concat(op.Workers, op.unreachableWorkers) {
+	for _, m := range op.Workers {
 		h := m.Observed()
 		if n := m.OwnNode(objects.Nodes); n != nil {
 			h.Name, h.Node = n.Name, n.Name
@@ -70,6 +70,10 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 		s.Workers = append(s.Workers, h)
 	}
 	return s
+}
+
+func unknownObjects() *health.Objects {
+	return &health.Objects{Unknown: &health.Cause{Kind: health.Unreachable, Text: "no API server is ready"}}
 }
 
 func votersOf(s etcd.State) []haproxy.BackendServer {
@@ -92,14 +96,15 @@ func ObserveObjects(ctx context.Context, api *kube.Cluster) *health.Objects {
 		func() (err error) { o.Syncer, err = api.SyncerStatuses(ctx); return err },
 		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },
 		func() error {
-			holder, err := api.InterruptedOperation(ctx, cli.Abandoned)
-			_, o.Interrupted, _ = strings.Cut(holder, ": kubectl ")
+			lease, err := api.Operation(ctx, cli.Abandoned)
+			_, o.Interrupted, _ = strings.Cut(lease.Interrupted, ": kubectl ")
+			o.Held = lease.Held
 			return err
 		},
 		func() error {
 			err := api.CheckUpgrade(ctx)
 			if upgrade, planned := errors.AsType[*kube.UpgradeError](err); planned {
-				o.Upgrade = &health.Upgrade{Version: upgrade.Version}
+				o.Upgrade = &health.Upgrade{Version: upgrade.Version, State: upgrade.State}
 				o.Upgrade.Controllers, err = api.ControlNodes(ctx)
 			}
 			return err

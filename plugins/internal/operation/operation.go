@@ -8,12 +8,14 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
@@ -30,18 +32,19 @@ type Operation struct {
 	Settings     *machine.Settings
 	ControlPlane *controlplane.ControlPlane
 	LoadBalancer *loadbalancer.LoadBalancer
-	Workers      []*machine.Machine // that could be inspected
+	Workers      []*machine.Machine // including unreachable ones
+	Snapshot     *health.Snapshot   // of the controllers and the objects, for planning; set by Settle
 
-	command            string // for messages, such as "kubectl ha-init"
-	began              time.Time
-	connect            machine.ConnectFunc
-	unreachableWorkers []*machine.Machine
-	remaining          []string                   // what the user has to do after the run
-	former             *loadbalancer.LoadBalancer // see FormerBalancers; nil until then
+	command   string // for messages, such as "kubectl ha-init"
+	began     time.Time
+	connect   machine.ConnectFunc
+	remaining []string                   // what the user has to do after the run
+	former    *loadbalancer.LoadBalancer // see FormerBalancers; nil until then
 }
 
-// Connect connects to all hosts in o.Cluster and inspects them. It changes nothing. Hosts that can't be inspected aren't an error, see
-// Operation.Problems. The command is for messages, such as "kubectl ha-init". The caller closes the operation.
+// Connect connects to all hosts in o.Cluster, and observes the control plane until it has settled. It changes nothing.
+// Hosts that can't be inspected aren't an error, see Operation.Problems. The command is for messages, such as
+// "kubectl ha-init". The caller closes the operation.
 func (o *Options) Connect(ctx context.Context, command string) (*Operation, error) {
 	reporter := o.Reporter(o.Progress)
 	for _, warning := range o.Cluster.Warnings {
@@ -49,7 +52,8 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	}
 	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}
 	op := New(o, command, settings, controlplane.ConnectThrough(machine.ConnectBy(o.Connector(reporter))))
-	if err := op.Inspect(ctx); err != nil {
+	op.Inspect(ctx)
+	if err := op.Settle(ctx); err != nil {
 		op.Close()
 		return nil, err
 	}
@@ -113,33 +117,11 @@ func New(o *Options, command string, settings *machine.Settings, connect control
 	}
 }
 
-// Inspect connects to all hosts and collects their state.
-func (op *Operation) Inspect(ctx context.Context) error {
-	op.connectHosts(ctx, op.ControlPlane.Inspect)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if err := op.ControlPlane.CheckCluster(); err != nil {
-		return err
-	}
-	if op.ControlPlane.Disables(controlplane.Konnectivity) {
-		op.LoadBalancer.Config.Ports.Konnectivity = 0
-	}
-	op.LoadBalancer.Locate(ctx, op.ControlPlane)
-	op.copyKubeletDirs()
-	return op.checkKubeconfig(ctx)
-}
-
-// Identify connects to all hosts, and only collects what Observe needs. Unlike Inspect, it accepts any state.
-func (op *Operation) Identify(ctx context.Context) {
-	op.connectHosts(ctx, op.ControlPlane.Connect)
-	op.LoadBalancer.Locate(ctx, op.ControlPlane)
-}
-
-func (op *Operation) connectHosts(ctx context.Context, controllers func(context.Context)) {
+// Inspect connects to all hosts, and finds out who they are. It accepts any state.
+func (op *Operation) Inspect(ctx context.Context) {
 	workers := op.Options.Cluster.Cluster.Workers() // inspecting a controller can set its role
 	var inspecting sync.WaitGroup
-	inspecting.Go(func() { controllers(ctx) })
+	inspecting.Go(func() { op.ControlPlane.Inspect(ctx) })
 	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
 	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
 	inspecting.Wait()
@@ -148,32 +130,26 @@ func (op *Operation) connectHosts(ctx context.Context, controllers func(context.
 
 // InspectWorkers connects to workers, which replace those that the operation had.
 func (op *Operation) InspectWorkers(ctx context.Context, entries []*config.HostEntry) {
-	machine.Close(op.Workers, op.unreachableWorkers)
-	op.Workers, op.unreachableWorkers = machine.InspectWorkers(ctx, op.connect, entries, op.Settings.Parallel)
+	machine.Close(op.Workers...)
+	op.Workers = machine.InspectWorkers(ctx, op.connect, entries, op.Settings.Parallel)
 }
 
-// UnreachableWorkers returns the workers that couldn't be inspected.
-func (op *Operation) UnreachableWorkers() []*machine.Machine { return op.unreachableWorkers }
-
-// Hosts returns all hosts in the Cluster document, controllers first.
+// Hosts returns the controllers and workers that steps work on, controllers first.
 func (op *Operation) Hosts() []*machine.Machine {
-	return append(op.ControlPlane.Machines(), op.Workers...)
+	return append(op.ControlPlane.Machines(), machine.Working(op.Workers)...)
 }
 
 // Problems lists the problems of hosts that couldn't be inspected.
 func (op *Operation) Problems() []error {
-	problems := op.ControlPlane.Problems()
-	for _, m := range op.unreachableWorkers {
-		if !m.Tolerated {
-			problems = append(problems, machine.Problems(m.Problem)...)
-		}
-	}
-	return append(problems, op.LoadBalancer.Problems()...)
+	return slices.Concat(op.ControlPlane.Problems(), machine.InspectionProblems(op.Workers), op.LoadBalancer.Problems())
 }
 
 // Preflight returns an error that lists the problems, or nil if there are none. If another command is changing the control plane, it reports
 // only that. The other command's unfinished work looks like problems, and their fixes would harm it.
 func (op *Operation) Preflight(ctx context.Context, problems []error) error {
+	if ctx.Err() != nil { // then the checks have failed, too
+		return ctx.Err()
+	}
 	if len(problems) > 0 && op.ControlPlane.Existed() {
 		if err := op.checkUndisturbed(ctx); err != nil {
 			return err
@@ -322,7 +298,7 @@ func (op *Operation) Close() {
 	if op.former != nil {
 		op.former.Close()
 	}
-	machine.Close(op.Workers, op.unreachableWorkers)
+	machine.Close(op.Workers...)
 }
 
 // lock keeps other commands and the syncer from changing the control plane. Other commands respect a lock file on the
@@ -367,9 +343,6 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 	if errors.Is(err, controlplane.ErrNotRunning) {
 		return noLease(ctx)
 	}
-	if err == nil {
-		err = op.ControlPlane.AwaitStart(ctx, "the API server is ready", k.Ready)
-	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -388,17 +361,14 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 // the syncer and other users until it expires.
 func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
 	k, err := op.ControlPlane.API(ctx)
-	if err != nil || op.Options.DryRun == "client" {
+	if err != nil || op.Options.DryRun == "client" || op.Snapshot.Objects.Interrupted == "" {
 		return
 	}
-	interrupted, _ := k.InterruptedOperation(ctx, cli.Abandoned) // an error only leaves a warning in ha-status
-	if interrupted == "" {
-		return
-	}
+	lease, _ := k.Operation(ctx, cli.Abandoned) // an error only leaves a warning in ha-status
 	// With a wrong clock, a running command's Lease looks expired, too.
 	if unlock, err := op.ControlPlane.Lock(ctx); err == nil {
 		defer unlock()
-		_ = k.ClearOperation(ctx, func(holder string) bool { return holder == interrupted })
+		_ = k.ClearOperation(ctx, func(holder string) bool { return holder == lease.Interrupted })
 	}
 }
 

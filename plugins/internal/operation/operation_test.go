@@ -62,14 +62,14 @@ func TestSettingsFromRunningController(t *testing.T) {
 	cp.Seed.Status().Args = append(strings.Fields("k0s controller --config=/etc/k0s/k0s.yaml --kubelet-root-dir=/data/kubelet "+
 		"--disable-components=coredns"), "--kubelet-extra-args=--node-ip=10.10.0.2 --v=2")
 	cp.Seed.Config, _ = config.ParseObject([]byte("spec: {api: {externalAddress: 10.10.4.9, port: 7443}}"))
-	joiner := cp.Controllers[1].Entry
+	joiner := cp.Controllers()[1].Entry
 	op.copyFlags([]*config.HostEntry{joiner})
 	const flags = "--disable-components=coredns --kubelet-extra-args=--v=2 --node-ip=10.10.1.2"
 	if strings.Join(joiner.InstallFlags, " ") != flags {
 		t.Errorf("got %q", joiner.InstallFlags)
 	}
 	op.copyKubeletDirs()
-	for _, m := range cp.Controllers {
+	for _, m := range cp.Controllers() {
 		if m.Entry.KubeletRootDir != "/data/kubelet" || m.K0s.KubeletRootDir != "/data/kubelet" {
 			t.Errorf("%s: got %+v", m.Name(), m.K0s)
 		}

@@ -38,6 +38,9 @@ type Options struct {
 	// ControllersOnly is set for commands that don't need a load balancer. They ignore the one in the cluster file.
 	ControllersOnly bool
 
+	// NotAwaited reports whether the command can start although a controller isn't ready yet.
+	NotAwaited func(health.Controller) bool
+
 	// K0sBinary is a local k0s executable for new hosts. It's only for commands without a cluster file.
 	K0sBinary string
 
@@ -58,7 +61,10 @@ type Options struct {
 
 // NewOptions returns the defaults.
 func NewOptions(streams genericiooptions.IOStreams) Options {
-	return Options{IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute}
+	return Options{
+		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
+		NotAwaited: func(health.Controller) bool { return false },
+	}
 }
 
 // UserAPI returns the API of the cluster in the user's kubeconfig, after Discover. It's nil if only the cluster file selects the cluster.

@@ -71,7 +71,7 @@ func (op *Operation) awaitObjects(ctx context.Context) {
 			return err
 		}
 		var errs []error
-		for _, m := range op.ControlPlane.Controllers {
+		for _, m := range op.ControlPlane.Controllers() {
 			_, joined := etcd.ByAddress(members, m.Address)
 			if joined && !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return o.PeerAddress.Unmap() == m.Address }) {
 				errs = append(errs, fmt.Errorf("%s has no EtcdMember yet", m.Name()))

@@ -22,15 +22,15 @@ import (
 
 // TolerateWorkers lets the run continue although known workers are unreachable, or their Nodes aren't ready. A new worker has to be
 // reachable, because its address may be wrong.
-func (op *Operation) TolerateWorkers(ctx context.Context) {
+func (op *Operation) TolerateWorkers() {
 	if !op.ControlPlane.Existed() {
 		return
 	}
-	nodes, err := op.ControlPlane.Nodes(ctx)
-	for _, m := range op.unreachableWorkers {
+	nodes, unknown := op.Snapshot.Objects.Nodes, op.Snapshot.Objects.Unknown != nil
+	for _, m := range machine.Unreachable(op.Workers) {
 		// If the API is down, the worker may be new. The run starts the API first, and then finds out.
-		if hasNode(m, nodes) || err != nil {
-			m.Tolerated = true
+		if hasNode(m, nodes) || unknown {
+			m.Part = machine.Tolerated
 			op.Settings.Report.Warn(fmt.Sprintf("%v: continuing without this worker", m.Problem))
 			continue
 		}
@@ -38,8 +38,10 @@ func (op *Operation) TolerateWorkers(ctx context.Context) {
 			"bring it up, or remove it from the cluster file. If it's already in the cluster, set privateAddress to its Node's address",
 			m.Problem)
 	}
-	for _, m := range op.Workers {
-		m.Tolerated = err == nil && !m.New && !nodeOf(nodes, m).Ready
+	for _, m := range machine.Working(op.Workers) {
+		if !unknown && !m.New && !nodeOf(nodes, m).Ready {
+			m.Part = machine.Tolerated
+		}
 	}
 }
 
@@ -70,7 +72,7 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 		return health.Nodes([]kube.Node{n}, op.Options.Selection()).Err()
 	}
 	awaited := func() []*machine.Machine {
-		return slices.DeleteFunc(machine.Working(op.Workers), func(m *machine.Machine) bool { return m.Tolerated })
+		return machine.Filter(op.Workers, func(m *machine.Machine) bool { return m.Works() && m.Part == machine.Included })
 	}
 	return step.Step{
 		ID:       "await-workers",
@@ -117,18 +119,16 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 // leftToDo lists what the user has to do after the run, although it succeeded.
 func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 	var list []string
-	for _, m := range op.unreachableWorkers {
-		if hasNode(m, nodes) {
-			list = append(list, fmt.Sprintf("%v\nOnce this worker is back, run the same command again.", m.Problem))
-		}
-	}
 	for _, m := range op.Workers {
-		n := nodeOf(nodes, m)
 		switch {
-		case wasDown(m) && m.Failure != nil:
-			list = append(list, fmt.Sprintf("%v\nOnce that's fixed, run the same command again.", m.Failure))
-		case m.Failure == nil && !n.Ready && !(n.NoNetwork && needsNetwork):
-			list = append(list, health.Nodes([]kube.Node{n}, op.Options.Selection()).Err().Error())
+		case !m.Inspected && hasNode(m, nodes):
+			list = append(list, fmt.Sprintf("%v\nOnce this worker is back, run the same command again.", m.Problem))
+		case m.Part == machine.Failed && wasDown(m):
+			list = append(list, fmt.Sprintf("%v\nOnce that's fixed, run the same command again.", m.Problem))
+		case m.Works():
+			if n := nodeOf(nodes, m); !n.Ready && !(n.NoNetwork && needsNetwork) {
+				list = append(list, health.Nodes([]kube.Node{n}, op.Options.Selection()).Err().Error())
+			}
 		}
 	}
 	if needsNetwork {
@@ -139,15 +139,15 @@ func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 }
 
 // wasDown reports whether k0s wasn't running on a known worker before the run.
-func wasDown(m *machine.Machine) bool { return !m.New && !m.Active() }
+func wasDown(m *machine.Machine) bool { return m.Inspected && !m.New && !m.Active() }
 
 // failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because scripts should
 // only stop if something went wrong.
 func (op *Operation) failures() error {
 	var lines []string
-	for _, m := range slices.Concat(op.Workers, op.unreachableWorkers) {
-		if m.Failure != nil && !(m.Inspected && wasDown(m)) {
-			lines = append(lines, indented(m.Failure.Error()))
+	for _, m := range op.Workers {
+		if m.Part == machine.Failed && !wasDown(m) {
+			lines = append(lines, indented(m.Problem.Error()))
 		}
 	}
 	if len(lines) == 0 {
@@ -174,7 +174,7 @@ func indented(text string) string { return "  - " + strings.ReplaceAll(text, "\n
 // CheckWorkers returns the problems with k0s installations that already exist on the workers.
 func CheckWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
 	var problems []error
-	for _, m := range workers {
+	for _, m := range machine.Working(workers) {
 		if m.Facts.Services[k0s.ControllerService] == "active" {
 			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or correct the host's role")))
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -69,8 +70,9 @@ func TestWorkersThatAreDown(t *testing.T) {
 			if !c.noNode {
 				nodes = append(nodes, workerNode("w1", address, c.node))
 			}
-			op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: fake.NewClientset(nodes...)})
-			op.TolerateWorkers(t.Context())
+			client, dynamic := kubetest.New(nodes...)
+			op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
+			op.TolerateWorkers()
 			if refused := len(op.Problems()) > 0; refused != c.refused {
 				t.Errorf("problems: %v", op.Problems())
 			}

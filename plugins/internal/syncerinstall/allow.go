@@ -107,7 +107,7 @@ func outside(networks []netip.Prefix, servers []haproxy.BackendServer) []haproxy
 
 // findImage returns a controller that has the archive of the syncer's image, and the archive's SHA-256.
 func (a allowance) findImage(ctx context.Context) (source *machine.Machine, digest string, err error) {
-	for _, m := range a.cp.Controllers {
+	for _, m := range a.cp.Controllers() {
 		if slices.Contains(a.joining, m) || !m.Entry.RunsKubelet() {
 			continue
 		}

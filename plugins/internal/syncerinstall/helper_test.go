@@ -41,6 +41,7 @@ func installation(t *testing.T, w *machinetest.World, api *kube.Cluster) *Instal
 	}
 	cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
 	cp.Inspect(t.Context())
+	cp.ChooseSeed()
 	w.Hosts["10.10.4.10"].Forget()
 	return &Installation{cp: cp, lb: balanced(t, w), hosts: w.Machines(), helpers: map[string]machine.File{"amd64": helper}}
 }
@@ -127,7 +128,7 @@ func TestAllow(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	h := w.Hosts["10.10.4.10"]
 	i := installation(t, w, nil)
-	s := Allow("", i.cp, i.lb, i.cp.Controllers[1:])
+	s := Allow("", i.cp, i.lb, i.cp.Controllers()[1:])
 	skip := func() string {
 		t.Helper()
 		reason, err := s.Skip(t.Context())

@@ -39,70 +39,85 @@ type recovery struct {
 	resumed bool
 }
 
-// diagnosis is what the controllers report.
-type diagnosis struct {
+// situation is what a snapshot says about the controllers' data.
+type situation struct {
 	state      etcd.State
 	candidates []candidate // in the order of the controllers
-	findings   []string
 }
 
-// diagnose asks the controllers about their etcd data. It changes nothing.
-func diagnose(ctx context.Context, cp *controlplane.ControlPlane, controllers []*controlplane.Controller, now time.Time) (diagnosis, error) {
-	var d diagnosis
-	var clients map[uint64]controlplane.Etcd
-	d.state, clients, _ = cp.Ask(ctx, controllers) // those that don't respond are in the findings
-	d.candidates, d.findings = make([]candidate, len(controllers)), make([]string, len(controllers))
-	err := machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-		c := candidate{name: m.Name()}
-		if m.Note != nil && m.Note.Backup == nil {
-			c.note = *m.Note
-		}
-		finding := "no etcd data"
-		view, responds := d.state.Views[m.MemberID()]
-		switch {
-		case responds && !view.Status.Learner:
-			c.data, c.view = available, view
-			finding = "etcd data " + age(ctx, clients[m.MemberID()], now)
-		case c.note.Unchanged && c.note.Survivor != 0:
-			c, finding = c.halt(), "an interrupted recovery has stopped k0s, and its data hasn't changed since"
-		case m.EtcdData && !c.note.Isolated && c.readFiles(ctx, m):
-			finding = fmt.Sprintf("etcd can't start, and its data ends at raft index %d", c.index())
-		case m.EtcdData && m.Starts():
-			c.data, finding = broken, "etcd doesn't respond, so the age of its data is unknown"
-		case m.EtcdData:
-			c.data, finding = stopped, "k0s is stopped"
-		}
-		if move, moved := m.Moved(c.member(), c.view.Members); moved {
-			c.move = &move
-			finding += "; its former address is " + move.From.String()
-		}
-		i := slices.Index(controllers, m)
-		d.candidates[i], d.findings[i] = c, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, finding)
-		return nil
-	})
-	for _, m := range cp.Unreachable {
-		d.findings = append(d.findings, fmt.Sprintf("%s: unreachable", m.Entry.Conn))
+func situationOf(s *health.Snapshot, controllers []*controlplane.Controller) situation {
+	var ids []uint64
+	var candidates []candidate
+	for _, m := range controllers {
+		ids, candidates = append(ids, m.Seen.MemberID), append(candidates, candidateOf(m, s.Etcd))
 	}
-	return d, err
+	return situation{s.Etcd.SeenBy(ids...), candidates}
 }
 
-// readFiles takes the view from the member's files, if starting k0s can't make it respond: its host has a new address,
-// or its etcd has started and waits for a quorum. It reports whether it did that.
-func (c *candidate) readFiles(ctx context.Context, m *controlplane.Controller) bool {
-	view, err := m.StoredView(ctx)
-	if err != nil || view.Status.Learner {
+func candidateOf(m *controlplane.Controller, state etcd.State) candidate {
+	c := candidate{name: m.Name()}
+	if m.Note != nil && m.Note.Backup == nil {
+		c.note = *m.Note
+	}
+	view, responds := state.Views[m.Seen.MemberID]
+	switch {
+	case responds && !view.Status.Learner:
+		c.data, c.view = available, view
+	case c.note.Unchanged && c.note.Survivor != 0:
+		c = c.halt()
+	case !c.note.Isolated && onlyHasFiles(m):
+		c.data, c.view = stored, *m.Seen.Stored
+	case m.EtcdData && m.Starts():
+		c.data = broken
+	case m.EtcdData:
+		c.data = stopped
+	}
+	if move, moved := m.Moved(c.member(), c.view.Members); moved {
+		c.move = &move
+	}
+	return c
+}
+
+// onlyHasFiles reports whether a voter's files are readable, and starting k0s can't make it respond: its host has a new
+// address, or its etcd has started and waits for a quorum.
+func onlyHasFiles(m *controlplane.Controller) bool {
+	view := m.Seen.Stored
+	if view == nil || view.Status.Learner {
 		return false
 	}
 	_, moved := m.Moved(view.Status.ID, view.Members)
-	if !moved && !machine.CompletesHandshake(ctx, m.Conn, etcd.PeerAt(m.Address)) {
-		return false
+	return moved || m.Seen.AwaitsPeers
+}
+
+// describe returns a line for each controller. It asks the members that respond how old their data is.
+func (d situation) describe(ctx context.Context, cp *controlplane.ControlPlane, now time.Time) []string {
+	var lines []string
+	clients := cp.Clients(ctx)
+	for i, m := range cp.Controllers() {
+		c := d.candidates[i]
+		text := map[data]string{
+			missing: "no etcd data",
+			stopped: "k0s is stopped",
+			broken:  "etcd doesn't respond, so the age of its data is unknown",
+			stored:  fmt.Sprintf("etcd can't start, and its data ends at raft index %d", c.index()),
+			halted:  "an interrupted recovery has stopped k0s, and its data hasn't changed since",
+		}[c.data]
+		if c.data == available {
+			text = "etcd data " + age(ctx, clients[c.member()], now)
+		}
+		if c.move != nil {
+			text += "; its former address is " + c.move.From.String()
+		}
+		lines = append(lines, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, text))
 	}
-	c.data, c.view = stored, view
-	return true
+	for _, m := range cp.Unreachable() {
+		lines = append(lines, fmt.Sprintf("%s: unreachable", m.Entry.Conn))
+	}
+	return lines
 }
 
 // members returns etcd's members before the recovery.
-func (d diagnosis) members() []etcd.Member {
+func (d situation) members() []etcd.Member {
 	for _, c := range d.candidates {
 		if c.formed() || c.data == halted && c.chosenBefore() {
 			return c.note.Members
@@ -112,47 +127,6 @@ func (d diagnosis) members() []etcd.Member {
 		return d.candidates[i].view.Members
 	}
 	return d.state.Members
-}
-
-// settleTimeout is how long awaitDiagnosis waits. k0s restarts etcd within this time.
-const settleTimeout = 15 * time.Second
-
-// awaitDiagnosis diagnoses the control plane. If etcd may soon have its quorum back without a recovery, it waits.
-func awaitDiagnosis(ctx context.Context, cp *controlplane.ControlPlane, now time.Time) (d diagnosis, err error) {
-	start := time.Now()
-	for waiting := false; ; waiting = true {
-		d, err = diagnose(ctx, cp, cp.Controllers, now)
-		if err != nil || time.Since(start) >= min(d.patience(), cp.Timeout) {
-			return d, err
-		}
-		if !waiting {
-			cp.Report.Info("waiting for controllers that may still be starting")
-		}
-		select {
-		case <-ctx.Done():
-			return d, ctx.Err()
-		case <-time.After(machine.PollInterval):
-		}
-	}
-}
-
-// patience returns how long waiting could change the diagnosis: while etcd starts on a controller, or while the members
-// that respond can elect a leader.
-func (d diagnosis) patience() time.Duration {
-	count := map[data]int{}
-	for _, c := range d.candidates {
-		if c.note.Isolated && c.data == broken { // an interrupted run has just started k0s
-			return time.Minute
-		}
-		if c.move == nil {
-			count[c.data]++
-		}
-	}
-	starting := count[broken] + count[stored]
-	if d.state.HasQuorum() || starting == 0 && count[available] < etcd.Quorum(etcd.Voters(d.state.Members)) {
-		return 0
-	}
-	return settleTimeout
 }
 
 // age says how recent a member's data is, such as "from 2026-01-02 15:04:05, 12s ago".
@@ -166,12 +140,12 @@ func age(ctx context.Context, client controlplane.Etcd, now time.Time) string {
 }
 
 // working reports whether etcd has its quorum, and no recovery has anything to do with it.
-func (d diagnosis) working() bool {
+func (d situation) working() bool {
 	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.formed() || c.isolated() })
 }
 
 // awaited returns the reachable controllers that an earlier recovery was adding when it ended.
-func (d diagnosis) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {
+func (d situation) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {
 	return slices.DeleteFunc(slices.Clone(controllers), func(m *controlplane.Controller) bool {
 		return !slices.ContainsFunc(d.candidates, func(c candidate) bool {
 			return c.data == available && slices.Contains(c.note.Joining, m.Entry.Conn.Address())
@@ -180,7 +154,7 @@ func (d diagnosis) awaited(controllers []*controlplane.Controller) []*controlpla
 }
 
 // survivor returns the index of the candidate that the recovery continues with. flags select the cluster in commands.
-func (d diagnosis) survivor(flags string) (int, error) {
+func (d situation) survivor(flags string) (int, error) {
 	if !d.state.HasQuorum() {
 		return choose(d.candidates, etcd.Voters(d.members()))
 	}
@@ -199,23 +173,22 @@ func (d diagnosis) survivor(flags string) (int, error) {
 		name, name, flags)
 }
 
-// plan decides how to recover the control plane. Afterwards, cp only consists of the remaining members.
-func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.Time) (*recovery, error) {
-	cp := op.ControlPlane
-	i, err := d.survivor(op.Options.WithClusterFlags(""))
+// plan decides how to recover the control plane. flags select the cluster in commands.
+func (d situation) plan(cp *controlplane.ControlPlane, flags string, now time.Time) (*recovery, error) {
+	i, err := d.survivor(flags)
 	if err != nil {
-		return nil, op.Preflight(ctx, []error{err})
+		return nil, err
 	}
 	chosen := d.candidates[i]
 	r := &recovery{
-		survivor: cp.Controllers[i], members: d.members(), findings: d.findings, silent: slices.Clone(cp.Unreachable),
+		survivor: cp.Controllers()[i], members: d.members(), silent: cp.Unreachable(),
 		began: now, formed: chosen.formed(),
 		resumed: slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.data == halted }),
 	}
 	if chosen.data == halted || r.formed {
 		r.began = chosen.note.Began
 	}
-	for i, m := range cp.Controllers {
+	for i, m := range cp.Controllers() {
 		// Once the survivor works, a host with other data may have returned. Only the user knows what that data is worth.
 		c := d.candidates[i]
 		if c.move != nil {
@@ -231,23 +204,25 @@ func (d diagnosis) plan(ctx context.Context, op *operation.Operation, now time.T
 		}
 	}
 	for _, member := range r.members {
-		if !member.Learner && !r.reaches(member, cp.Controllers) {
+		if !member.Learner && !r.reaches(member, cp.Controllers()) {
 			r.lost = append(r.lost, member)
 		}
 	}
-	if !r.formed {
-		if err := r.check(ctx, op); err != nil {
-			return nil, err
-		}
-		r.survivor.MarkStopped() // so that no step uses its API before it works again
+	return r, nil
+}
+
+// assignParts makes the survivor the only controller that the usual steps work on.
+func (r *recovery) assignParts(cp *controlplane.ControlPlane) {
+	for _, m := range slices.Concat(r.leftAlone, r.silent) {
+		m.Part = machine.Ignored
 	}
-	for _, m := range slices.Concat(cp.Controllers, cp.Unreachable) {
-		if m != r.survivor {
-			cp.Exclude(m.Entry)
-		}
+	for _, m := range r.others {
+		m.Part = machine.Leaving
 	}
 	cp.SetSeed(r.survivor)
-	return r, nil
+	if !r.formed {
+		r.survivor.MarkStopped() // so that no step uses its API before it works again
+	}
 }
 
 // reaches reports whether one of the controllers runs the member. A new address can be that of a lost member.
@@ -268,14 +243,23 @@ func (r *recovery) moveOf(m *controlplane.Controller) (controlplane.Move, bool) 
 	return r.moves[i], true
 }
 
-// check returns an error with the reasons why the survivor can't become the only member.
-func (r *recovery) check(ctx context.Context, op *operation.Operation) error {
+// check returns the reasons why the survivor can't become the only member.
+func (r *recovery) check(ctx context.Context, op *operation.Operation) []error {
+	if r.formed {
+		return nil
+	}
 	lb := op.LoadBalancer
 	problems := op.ControlPlane.CheckMoves(ctx, r.moves)
 	for _, m := range r.silent {
 		var unreachable *host.UnreachableError
 		if !errors.As(m.Problem, &unreachable) {
 			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or power it off", m.Problem))
+		}
+	}
+	for _, c := range op.Snapshot.Controllers {
+		if !c.Listed && c.EtcdData && c.CA == r.survivor.CA {
+			problems = append(problems, fmt.Errorf("the member %s (%s) responds, so it isn't lost, and its data may be "+
+				"the most recent: add it to the cluster file, or power it off", c.Name, c.Target))
 		}
 	}
 	if err := r.checkElsewhere(ctx, op); err != nil {
@@ -287,12 +271,7 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) error {
 	for _, problem := range lb.Problems() {
 		op.Settings.Report.Warn(fmt.Sprintf("%v: it keeps its servers", problem))
 	}
-	problems = append(problems, lb.CheckConfigured()...)
-	problems = append(problems, lb.Check(ctx, r.survivor.CA, nil, nil)...)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	return op.Preflight(ctx, problems)
+	return slices.Concat(problems, lb.CheckConfigured(), lb.Check(ctx, r.survivor.CA, nil, nil))
 }
 
 // checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If one responds, it returns
@@ -321,11 +300,10 @@ const apiTimeout = 5 * time.Second
 func (r *recovery) checkElsewhere(ctx context.Context, op *operation.Operation) error {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
-	k, err := r.survivor.ConnectAPI(ctx)
+	k, err := r.survivor.API(ctx)
 	if err != nil {
 		return r.survivor.At(err)
 	}
-	defer k.Close()
 	if _, err := op.LoadBalancer.Reach(ctx, k, r.survivor.Conn); err != nil {
 		return nil //nolint:nilerr // that's the normal case
 	}

@@ -1,0 +1,72 @@
+package operation
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+)
+
+// settleInterval is the time between two observations. Each one keeps the hosts busy for a moment.
+const settleInterval = time.Second
+
+// Settle observes the inspected control plane until nothing is about to change by itself, such as a k0s that's still
+// starting. It sets op.Snapshot, and chooses the seed.
+func (op *Operation) Settle(ctx context.Context) error {
+	cp := op.ControlPlane
+	if err := cmp.Or(ctx.Err(), cp.CheckCluster()); err != nil {
+		return err
+	}
+	op.observeControlPlane(ctx)
+	began := time.Now()
+	for announced := ""; ; {
+		what, limit := health.Unsettled(op.Snapshot, op.Options.NotAwaited)
+		if time.Since(began) >= min(limit, op.Settings.Timeout) {
+			break
+		}
+		if what != announced {
+			op.Settings.Report.Info("waiting until " + what)
+			announced = what
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(settleInterval, op.Settings.Timeout)):
+			op.Refresh(ctx)
+		}
+	}
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	cp.ChooseSeed()
+	if cp.Disables(controlplane.Konnectivity) {
+		op.LoadBalancer.Config.Ports.Konnectivity = 0
+	}
+	op.LoadBalancer.Locate(ctx, cp)
+	op.copyKubeletDirs()
+	return op.checkKubeconfig(ctx)
+}
+
+// Refresh replaces op.Snapshot with a new one.
+func (op *Operation) Refresh(ctx context.Context) {
+	op.ControlPlane.Refresh(ctx)
+	op.observeControlPlane(ctx)
+}
+
+// observeControlPlane sets op.Snapshot. It leaves out the workers and the load balancer, which take longer.
+func (op *Operation) observeControlPlane(ctx context.Context) {
+	op.ControlPlane.AskStatus()
+	objects := unknownObjects()
+	op.Snapshot = op.ControlPlane.Observe(ctx, func(ready *kube.Cluster) { objects = ObserveObjects(ctx, ready) })
+	op.Snapshot.Selection, op.Snapshot.Objects = op.Options.Selection(), objects
+}
+
+// Admit returns a cli.RefusedError with the findings that keep the command from running, in the words of ha-status.
+func (op *Operation) Admit(ctx context.Context) error {
+	command := strings.TrimPrefix(op.command, "kubectl ")
+	return op.Preflight(ctx, health.Obstacles(op.Snapshot, command).Errors())
+}

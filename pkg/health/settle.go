@@ -12,12 +12,13 @@ import (
 const (
 	restartTime  = 20 * time.Second // k0s restarts etcd or an API server
 	electionTime = 3 * time.Second  // the members agree on a new leader
+	retryTime    = 3 * time.Second  // a request that has failed is sent again
 )
 
 // Unsettled returns what may soon work by itself, and how long it's worth waiting for that. The limit is 0 if there's
 // nothing to wait for. The text completes "waiting until ...". It leaves out the controllers that meet except.
 func Unsettled(s *Snapshot, except func(Controller) bool) (what string, limit time.Duration) {
-	if len(s.Etcd.Alarms()) > 0 { // k0s's components fail until someone disarms them
+	if s.Etcd.HasQuorum() && len(s.Etcd.Alarms()) > 0 { // k0s's components fail until someone disarms them
 		return "", 0
 	}
 	trying := tryingControllers(s)
@@ -33,8 +34,18 @@ func Unsettled(s *Snapshot, except func(Controller) bool) (what string, limit ti
 		return "k0s is ready on " + List(names), limit
 	case s.Etcd.HasQuorum() && len(s.Etcd.Disagreements()) > 0:
 		return "etcd's members agree", electionTime
+	case s.hasGaps():
+		return "all hosts respond", retryTime
 	}
 	return "", 0
+}
+
+// hasGaps reports whether a host or an API server has responded to some requests, but not to others.
+func (s *Snapshot) hasGaps() bool {
+	lacksObjects := s.Objects != nil && s.Objects.Unknown != nil
+	return slices.ContainsFunc(s.Controllers, func(c Controller) bool {
+		return c.CA != "" && (c.SSH != nil || c.Serving() && lacksObjects)
+	})
 }
 
 // tryingControllers returns the voters on which k0s runs or restarts, and which have no lasting reason to fail.
@@ -46,7 +57,8 @@ func tryingControllers(s *Snapshot) []Controller {
 		member, isMember := c.Member(s.Etcd.Members)
 		mayVote := isMember && !member.Idle() || !s.Etcd.HasQuorum()
 		runs := c.starts() || c.Service == "deactivating"
-		if c.SSH == nil && c.EtcdData && mayVote && runs && len(lasting.About(c.Name)) == 0 {
+		hasJoined := c.EtcdData || c.Token // before k0s v1.35.5, a new member votes before it has data
+		if c.SSH == nil && hasJoined && mayVote && runs && len(lasting.About(c.Name)) == 0 {
 			trying = append(trying, c)
 		}
 	}

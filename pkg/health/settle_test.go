@@ -27,6 +27,14 @@ func TestUnsettled(t *testing.T) {
 		"k0s is being restarted": {func(s healthy) { s.failEtcd(1); s.Controllers[1].Service = "deactivating" }, restartTime},
 		"there's no leader yet":  {healthy.loseQuorum, restartTime},
 		"members disagree":       {func(s healthy) { s.eachView(func(v *etcd.View) { v.Status.Leader = v.Status.ID }) }, electionTime},
+		"a request has failed":   {func(s healthy) { s.Controllers[1].SSH = &Cause{Text: "no response"} }, retryTime},
+		"objects are missing":    {func(s healthy) { s.Objects.Unknown = &Cause{Text: "no response"} }, retryTime},
+		"etcd is full, and a controller brings the quorum back": {func(s healthy) {
+			s.fill(100, 99, etcd.NoSpace)
+			s.powerOff(2)
+			starts(s, 1)
+			s.loseQuorum()
+		}, startTime},
 
 		"the one to remove starts":  {func(s healthy) { starts(s, 2) }, 0},
 		"k0s is stopped":            {func(s healthy) { s.stop(1) }, 0},

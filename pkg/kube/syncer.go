@@ -71,7 +71,7 @@ type ServerStatus struct {
 }
 
 // SyncerStatuses returns the syncer's status for each load balancer, sorted by address. Without a syncer, it returns
-// nil.
+// nil. An invalid entry isn't an error, so that whoever can write it can't block a command.
 func (c *Cluster) SyncerStatuses(ctx context.Context) ([]SyncerStatus, error) {
 	object, err := c.Client.CoreV1().ConfigMaps(SyncerNamespace).Get(ctx, SyncerStatusName, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -84,7 +84,7 @@ func (c *Cluster) SyncerStatuses(ctx context.Context) ([]SyncerStatus, error) {
 	for key, text := range object.Data {
 		var status SyncerStatus
 		if err := json.Unmarshal([]byte(text), &status); err != nil {
-			return nil, fmt.Errorf("reading %s in ConfigMap %s/%s: %w", key, SyncerNamespace, SyncerStatusName, err)
+			status = SyncerStatus{LoadBalancer: key, Result: "error", Message: "its status is invalid: " + err.Error()}
 		}
 		statuses = append(statuses, status)
 	}

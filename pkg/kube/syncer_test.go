@@ -26,8 +26,8 @@ func TestSyncerStatuses(t *testing.T) {
 	}
 	object.Data["b_22"] = "nonsense"
 	cluster.Client = fake.NewClientset(object)
-	if _, err := cluster.SyncerStatuses(t.Context()); err == nil || !strings.Contains(err.Error(), "reading b_22 in ConfigMap kubectl-ha/ha-syncer-status") {
-		t.Errorf("%v", err)
+	if got, err = cluster.SyncerStatuses(t.Context()); err != nil || !strings.Contains(got[1].Message, "invalid") {
+		t.Errorf("%+v, %v", got, err)
 	}
 }
 

@@ -68,9 +68,13 @@ func checkReplacement(ctx context.Context, op *operation.Operation, r removalOpt
 }
 
 // mayBeBroken reports whether a controller looks like the one to remove, or like one that AllowUnhealthy tolerates.
+// If a replacement joins first, the one to remove has to work until then.
 func (r removalOptions) mayBeBroken(c health.Controller) bool {
-	names := []string{c.Name, c.Node, c.Target, c.Address.String()}
-	return slices.Contains(names, strings.ToLower(r.Name)) || r.AllowUnhealthy && c.MemberID == 0
+	isNamed := slices.Contains([]string{c.Name, c.Node, c.Target, c.Address.String()}, strings.ToLower(r.Name))
+	if c.MemberID == 0 {
+		return isNamed || r.AllowUnhealthy
+	}
+	return isNamed && r.ReplacedBy == nil
 }
 
 // checkPair returns an error if both controllers are the same host or have the same name. With the same name, their objects in
@@ -157,7 +161,8 @@ func (l *removal) checkRemaining(cp *controlplane.ControlPlane, s *health.Snapsh
 			problems = append(problems, machine.Problems(m.Problem)...)
 		}
 	}
-	working := machine.Filter(members, s.Etcd.Healthy) // judge reports the others
+	// judge reports the unhealthy members, and a learner's API server can't be ready.
+	working := machine.Filter(members, func(m etcd.Member) bool { return !m.Idle() && s.Etcd.Healthy(m) })
 	return slices.Concat(problems, cp.CompareMembers(members), health.NotServing(s, working...))
 }
 

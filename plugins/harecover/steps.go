@@ -103,6 +103,9 @@ func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 			if !m.Inspected {
 				return m.Problem
 			}
+			if m.Seen.SSH != nil {
+				return cli.Refuse("%s: its data may be the most recent: rerun the command, or power it off", m.Seen.SSH.Text)
+			}
 		}
 		d := situationOf(op.Snapshot, hosts)
 		if d.working() {

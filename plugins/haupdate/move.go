@@ -87,13 +87,15 @@ func (r *relocation) check(ctx context.Context, op *operation.Operation) []error
 		return problems
 	}
 	r.chooseSeed(op.Snapshot.Etcd)
-	members, noQuorum := cp.Members(op.Snapshot)
-	if len(noQuorum) > 0 {
+	if !op.Snapshot.Etcd.HasQuorum() {
 		return []error{fmt.Errorf("can't move %s, because etcd has no quorum: run `%s`", r,
 			op.Options.WithClusterFlags("kubectl ha-recover"))}
 	}
+	members, problems := cp.Members(op.Snapshot)
+	if len(problems) > 0 {
+		return problems
+	}
 	var wanted []*config.HostEntry
-	var problems []error
 	for _, v := range r.moves {
 		wanted = append(wanted, v.Entry)
 		problems = append(problems, machine.Problems(v.At(r.checkAddress(ctx, v, members)))...)

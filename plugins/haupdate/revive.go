@@ -36,6 +36,10 @@ func reviveAPI(cp *controlplane.ControlPlane) *repair {
 // revive starts a controller with its former settings. If it has to keep the new k0s, which doesn't work with them, it
 // tries those in the cluster file. The user may have corrected them.
 func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
+	service, err := m.K0s.Service(ctx, m.ServiceName())
+	if err != nil || !service.Interrupted || cp.Seed.Ready(ctx) == nil { // another run may have finished since the prompt
+		return err
+	}
 	if err := m.Stop(ctx); err != nil { // otherwise, a new etcd could upgrade its data while the old binary returns
 		return err
 	}

@@ -64,7 +64,7 @@ func TestAttacksFromObjects(t *testing.T) {
 		forge(s, "      ssh:\n        address: "+address(first)+"\n",
 			"      privateAddress: "+address(first)+"\n      ssh:\n        address: "+address(victim)+"\n")
 		s.says(status(s), "isn't a controller")
-		s.says(s.byKubeconfig(haEject, 1, first, "--yes", "--skip-snapshot"), "isn't a controller")
+		s.says(s.byKubeconfig(haEject, 3, first, "--yes", "--skip-snapshot"), "isn't a controller")
 		forge(s, "        address: "+address(loadBalancer)+"\n", "        address: "+address(victim)+"\n")
 		s.says(status(s), "no HAProxy that's configured for this cluster")
 	})

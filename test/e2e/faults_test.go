@@ -141,7 +141,7 @@ func (s *site) faultsRefused() {
 	id := strconv.FormatUint(added.Member.ID, 16)
 	learner := "unstarted member " + id + " is still a learner"
 	ejectSays("members disagree on", learner, odd+" (")
-	joinSays("members disagree on", odd, "this controller isn't ready")
+	joinSays("members disagree on", odd)
 	if err := s.host(odd).Heal(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
@@ -285,7 +285,6 @@ func (s *site) ejectTheDead() {
 		s.t.Logf("HAProxy marked %s down %s after it was killed", name, time.Since(killed).Round(10*time.Millisecond))
 	}
 	marked := time.Since(start)
-	second := s.host(orphan).Address().String()
 	s.says(s.eject(3, dead, "--yes", "--skip-snapshot"), orphan+" (", "is unreachable", dead+" (", "--allow-unhealthy")
 	r := s.eject(0, dead, "--yes", "--skip-snapshot", "--allow-unhealthy")
 	s.says(r, orphan+" (", "is down", "k0s stop; k0s reset")
@@ -312,7 +311,7 @@ func (s *site) ejectTheDead() {
 	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha-eject "+orphan) {
 		s.t.Errorf("the problems must say how to remove %s, but got %s", orphan, problems)
 	}
-	s.says(s.haJoin(3, s.host("cp6").Address().String(), "--timeout=5s"), "`kubectl ha-eject "+second+"`")
+	s.says(s.haJoin(4, s.host("cp6").Address().String(), "--timeout=5s"), "kubectl ha-eject "+orphan)
 	if r := s.haInit("--timeout=5s"); r.code != 4 { // the host may come back
 		s.t.Errorf("ha-init: exit code %d, want 4", r.code)
 	} else {

@@ -49,7 +49,7 @@ func TestMove(t *testing.T) {
 	run("all, after a power failure", func(s *site) {
 		s.move(guide...)
 		s.powerCycle(guide...)
-		s.says(s.backup(1, "-o", "none.tar.gz"), "kubectl ha-recover")
+		s.says(s.backup(3, "-o", "none.tar.gz"), "kubectl ha-recover")
 		for _, moment := range []string{"write-address", "start-first"} {
 			s.killedAt(moment, haRecover, "--yes")
 		}

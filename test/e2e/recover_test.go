@@ -89,7 +89,7 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		leader := s.etcdList(0).leader()
 		lost := s.loseQuorum(trio, leader)
-		s.killedEverywhere(haRecover, []string{"keep-data", "reset"}, "--yes", "--powered-off="+strings.Join(lost, ","))
+		s.killedEverywhere(haRecover, []string{"keep-data", "reset", "await-api"}, "--yes", "--powered-off="+strings.Join(lost, ","))
 		s.checkServers(loadBalancer, leader)
 		s.replace(lost...)
 		s.haJoin(0)

@@ -56,12 +56,14 @@ func ToValue(value string) string {
 
 // Members returns the seed's list of etcd members from a snapshot, or the reasons why it has none that's up to date.
 func (cp *ControlPlane) Members(s *health.Snapshot) ([]etcd.Member, []error) {
-	if cp.Seed != nil {
-		if view := s.Etcd.Views[cp.Seed.Seen.MemberID]; view.HasQuorum() {
-			return view.Members, nil
-		}
+	if cp.Seed == nil || !s.Etcd.Views[cp.Seed.Seen.MemberID].HasQuorum() {
+		return nil, cp.NoQuorum(s)
 	}
-	return nil, cp.NoQuorum(s)
+	if !cp.Seed.Running() { // the steps need it for the API and the Lease
+		err := errors.New("`k0s status` doesn't respond: wait until k0s has started, or see `journalctl -u k0scontroller`")
+		return nil, []error{cp.Seed.At(err)}
+	}
+	return s.Etcd.Views[cp.Seed.Seen.MemberID].Members, nil
 }
 
 // NoQuorum returns why etcd has no quorum, or why that's unknown.

@@ -91,11 +91,8 @@ func (cp *ControlPlane) checkVoters(s *health.Snapshot, members, leaving []etcd.
 			joined = append(joined, member)
 		}
 	}
-	if problems := health.NotServing(s, joined...); len(problems) > 0 {
-		return problems
-	}
 	exempt := func(member etcd.Member) bool { return member.In(leaving) || cp.isExempt(member) }
-	return machine.Problems(etcd.CanGrow(s.Etcd.SeenBy(ids...), exempt))
+	return append(health.NotServing(s, joined...), machine.Problems(etcd.CanGrow(s.Etcd.SeenBy(ids...), exempt))...)
 }
 
 // checkExternalAddress returns an error for each member that doesn't use the load balancer yet.

@@ -22,15 +22,16 @@ func (op *Operation) Settle(ctx context.Context) error {
 		return err
 	}
 	op.observeControlPlane(ctx)
-	began := time.Now()
-	for announced := ""; ; {
+	deadline := time.Now().Add(op.Settings.Timeout)
+	began := map[string]time.Time{} // of each wait
+	for {
 		what, limit := health.Unsettled(op.Snapshot, op.Options.NotAwaited)
-		if time.Since(began) >= min(limit, op.Settings.Timeout) {
-			break
-		}
-		if what != announced {
+		if _, announced := began[what]; limit > 0 && !announced {
 			op.Settings.Report.Info("waiting until " + what)
-			announced = what
+			began[what] = time.Now()
+		}
+		if time.Since(began[what]) >= limit || !time.Now().Before(deadline) {
+			break
 		}
 		select {
 		case <-ctx.Done():

@@ -1,6 +1,6 @@
-// Package manifests contains everything that runs the syncer in a cluster. `kubectl apply -k` uses the kustomize folders base/
-// and components/. Objects returns the objects of the base for programs that apply them directly. konnectivity/ is for clusters with or
-// without the syncer.
+// Package manifests contains everything that runs the syncer in a cluster. `kubectl apply -k` uses the kustomize
+// folders base/ and components/. Objects returns the objects of the base for programs that apply them directly.
+// konnectivity/ is for clusters with or without the syncer.
 package manifests
 
 import (
@@ -24,8 +24,8 @@ import (
 const (
 	Namespace  = kube.SyncerNamespace
 	Deployment = kube.SyncerName
-	// Secret contains the syncer's private key (SecretKey) and the load balancers' host keys (SecretKnownHosts). The base doesn't
-	// include it.
+	// Secret contains the syncer's private key (SecretKey) and the load balancers' host keys (SecretKnownHosts). The
+	// base doesn't include it.
 	Secret           = "ha-syncer-ssh"
 	SecretKey        = "ssh-privatekey"
 	SecretKnownHosts = "known_hosts"
@@ -51,8 +51,8 @@ func Labels() map[string]string {
 	return map[string]string{"app.kubernetes.io/name": Deployment, "app.kubernetes.io/part-of": Namespace}
 }
 
-// Objects returns the objects of the base, like kustomize. The namespace comes first. The Deployment comes last, because its pods need the
-// other objects. The ConfigMap's name has no hash.
+// Objects returns the objects of the base, like kustomize. The namespace comes first. The Deployment comes last,
+// because its pods need the other objects. The ConfigMap's name has no hash.
 func Objects(s Settings) ([]*unstructured.Unstructured, error) {
 	names, err := fs.Glob(files, "base/*.yaml")
 	if err != nil {
@@ -113,7 +113,8 @@ func readFile(name string) ([]*unstructured.Unstructured, error) {
 	}
 }
 
-// KonnectivityKeepalive returns a policy that makes konnectivity's agents check their connections. It needs Kubernetes 1.36.
+// KonnectivityKeepalive returns a policy that makes konnectivity's agents check their connections. It needs Kubernetes
+// 1.36.
 func KonnectivityKeepalive() ([]*unstructured.Unstructured, error) {
 	return readFile("konnectivity/keepalive.yaml")
 }
@@ -146,7 +147,8 @@ func (s Settings) complete(deployment *unstructured.Unstructured) error {
 	if err := unstructured.SetNestedStringSlice(container, append(args, s.Flags...), "args"); err != nil {
 		return err
 	}
-	if err := unstructured.SetNestedSlice(deployment.Object, containers, "spec", "template", "spec", "containers"); err != nil {
+	if err := unstructured.SetNestedSlice(deployment.Object, containers, "spec", "template", "spec",
+		"containers"); err != nil {
 		return err
 	}
 	if len(s.Annotations) == 0 {

@@ -16,8 +16,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 )
 
-// Run runs a command, prints its error and returns the exit code. An interrupt cancels the command's context. A second one
-// ends the process immediately.
+// Run runs a command, prints its error and returns the exit code. An interrupt cancels the command's context. A second
+// one ends the process immediately.
 func Run(command *cobra.Command, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()

@@ -45,8 +45,8 @@ func run() error {
 	return lbhelper.New(policy, caller, systemLog()).Answer(context.Background(), os.Stdin, os.Stdout)
 }
 
-// systemLog writes to the host's system log, because standard error goes to the client. If the host has no log daemon, nothing is
-// logged.
+// systemLog writes to the host's system log, because standard error goes to the client. If the host has no log daemon,
+// nothing is logged.
 func systemLog() func(string) {
 	to := io.Discard
 	if log, err := syslog.New(syslog.LOG_AUTHPRIV|syslog.LOG_NOTICE, "ha-lb-helper"); err == nil {

@@ -18,7 +18,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/syncer"
 )
 
-// gcPercent makes the garbage collector run more often, to save memory on the controllers. The syncer needs little CPU time.
+// gcPercent makes the garbage collector run more often, to save memory on the controllers. The syncer needs little CPU
+// time.
 const gcPercent = 25
 
 func main() {
@@ -42,10 +43,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	level := slog.LevelInfo
 	flags := flag.NewFlagSet("ha-syncer", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.Func("load-balancers", "HAProxy `hosts` as [USER@]HOST[:PORT], separated by commas", func(text string) (err error) {
-		o.LoadBalancers, err = syncer.ParseLoadBalancers(text)
-		return err
-	})
+	flags.Func("load-balancers", "HAProxy `hosts` as [USER@]HOST[:PORT], separated by commas",
+		func(text string) (err error) {
+			o.LoadBalancers, err = syncer.ParseLoadBalancers(text)
+			return err
+		})
 	flags.Func("api-servers", "`addresses` of API servers to start with, separated by commas; it finds the others",
 		func(text string) (err error) {
 			o.APIServers, err = syncer.ParseAddresses(text)
@@ -55,11 +57,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 		"private key for the HAProxy hosts")
 	flags.StringVar(&o.KnownHosts, "known-hosts", filepath.Join(syncer.DefaultSSHFolder, "known_hosts"),
 		"host keys of the HAProxy hosts")
-	flags.StringVar(&o.ServiceAccount, "service-account", syncer.DefaultServiceAccount, "folder with token, ca.crt and namespace")
-	flags.StringVar(&o.Namespace, "namespace", "", "namespace of the Lease and the status; the service account's by default")
+	flags.StringVar(&o.ServiceAccount, "service-account", syncer.DefaultServiceAccount,
+		"folder with token, ca.crt and namespace")
+	flags.StringVar(&o.Namespace, "namespace", "", "namespace of the Lease and the status; the service account's by "+
+		"default")
 	flags.StringVar(&o.Identity, "identity", "", "name of this replica; the hostname by default")
 	flags.IntVar(&o.APIPort, "api-port", syncer.DefaultAPIPort, "port of the API servers")
-	flags.StringVar(&o.APIServerName, "api-server-name", syncer.DefaultAPIServerName, "name in every API server's certificate")
+	flags.StringVar(&o.APIServerName, "api-server-name", syncer.DefaultAPIServerName,
+		"name in every API server's certificate")
 	flags.StringVar(&o.Listen, "listen", syncer.DefaultListen, "address of the web page, /healthz, /readyz and /metrics")
 	flags.DurationVar(&o.Resync, "resync", syncer.DefaultResync, "how often to check every HAProxy")
 	flags.DurationVar(&o.Debounce, "debounce", syncer.DefaultDebounce, "how long to collect events before acting")

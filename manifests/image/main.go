@@ -1,5 +1,5 @@
-// Command image creates an OCI archive with one static binary for several architectures. It doesn't need a registry or a
-// container engine. The same binaries always result in the same archive.
+// Command image creates an OCI archive with one static binary for several architectures. It doesn't need a registry or
+// a container engine. The same binaries always result in the same archive.
 package main
 
 import (
@@ -126,7 +126,8 @@ func (l *layout) file(name string, mode int64, content []byte) error {
 
 func (l *layout) blob(mediaType string, content []byte) (descriptor, error) {
 	sum := digest(content)
-	return descriptor{MediaType: mediaType, Digest: "sha256:" + sum, Size: len(content)}, l.file("blobs/sha256/"+sum, 0o644, content)
+	return descriptor{MediaType: mediaType, Digest: "sha256:" + sum, Size: len(content)},
+		l.file("blobs/sha256/"+sum, 0o644, content)
 }
 
 func (l *layout) blobOf(mediaType string, value any) (descriptor, error) {
@@ -161,7 +162,8 @@ func write(w io.Writer, name string, binaries []binary) error {
 		return err
 	}
 	// containerd reads the name from the first annotation, and other programs from the second.
-	image.Annotations = map[string]string{"io.containerd.image.name": withRegistry(name), "org.opencontainers.image.ref.name": name}
+	image.Annotations = map[string]string{"io.containerd.image.name": withRegistry(name),
+		"org.opencontainers.image.ref.name": name}
 	top, err := json.Marshal(index{SchemaVersion: 2, MediaType: indexType, Manifests: []descriptor{image}})
 	if err != nil {
 		return err
@@ -169,8 +171,8 @@ func write(w io.Writer, name string, binaries []binary) error {
 	return errors.Join(l.file("index.json", 0o644, top), l.tar.Close())
 }
 
-// withRegistry adds Docker Hub to the image's name if it has no registry. The first part of the name is a registry if it contains
-// a dot or a port, or if it's localhost (see github.com/distribution/reference).
+// withRegistry adds Docker Hub to the image's name if it has no registry. The first part of the name is a registry if
+// it contains a dot or a port, or if it's localhost (see github.com/distribution/reference).
 func withRegistry(name string) string {
 	host, _, found := strings.Cut(name, "/")
 	if found && (strings.ContainsAny(host, ".:") || host == "localhost") {
@@ -196,7 +198,8 @@ func (l *layout) image(b binary) (descriptor, error) {
 	if err != nil {
 		return descriptor{}, err
 	}
-	d, err := l.blobOf(manifestType, manifest{SchemaVersion: 2, MediaType: manifestType, Config: about, Layers: []descriptor{files}})
+	d, err := l.blobOf(manifestType, manifest{SchemaVersion: 2, MediaType: manifestType, Config: about,
+		Layers: []descriptor{files}})
 	d.Platform = &c.platform
 	return d, err
 }

@@ -14,13 +14,14 @@ import (
 type Addition struct {
 	Data  []byte // the whole file
 	Entry string // the new entry, to show it to the user
-	// LeftOut lists fields of the other controllers that the new one doesn't have, because they're different for each host.
+	// LeftOut lists fields of the other controllers that the new one doesn't have, because they're different for each
+	// host.
 	LeftOut []string
 }
 
-// AddController adds the host [USER@]HOST[:PORT] to a cluster file's content, after the last controller. If the role is empty, it
-// uses the first controller's. The new entry has the same settings as the other controllers with that role. If AddController
-// can't add the entry without changing other parts of the file, it returns an error.
+// AddController adds the host [USER@]HOST[:PORT] to a cluster file's content, after the last controller. If the role is
+// empty, it uses the first controller's. The new entry has the same settings as the other controllers with that role.
+// If AddController can't add the entry without changing other parts of the file, it returns an error.
 func AddController(name string, data []byte, target string, role Role) (*Addition, error) {
 	s, err := sourceOf(name)
 	if err != nil {
@@ -73,10 +74,12 @@ func (s Source) addController(data []byte, target string, role Role) (*Addition,
 	entry := string(showVariables([]byte(text)))
 	byHand := fmt.Sprintf("add it by hand, below the other hosts:\n- %s", strings.ReplaceAll(entry, "\n", "\n  "))
 	if hosts.Style&yaml.FlowStyle != 0 {
-		return nil, fmt.Errorf("%s:%d: can't edit spec.hosts, because it's in brackets and not a list with dashes: %s", s.Name,
-			hosts.Line, byHand)
+		return nil, fmt.Errorf("%s:%d: can't edit spec.hosts, because it's in brackets and not a list with dashes: %s",
+			s.Name, hosts.Line, byHand)
 	}
-	changed := insertItem(hidden, hosts.Content[last], text, func(changed []byte) bool { return isAdded(docs, changed, last+1) })
+	changed := insertItem(hidden, hosts.Content[last], text, func(changed []byte) bool {
+		return isAdded(docs, changed, last+1)
+	})
 	if changed == nil {
 		return nil, fmt.Errorf("%s:%d: can't add the host without changing other parts of the file: %s", s.Name,
 			hosts.Content[last].Line, byHand)
@@ -121,15 +124,15 @@ func isAdded(before []*yaml.Node, after []byte, index int) bool {
 	return slices.EqualFunc(before, docs, sameNode)
 }
 
-// sameNode compares two documents without their line numbers and comments. It doesn't follow aliases, because it compares their
-// anchors too.
+// sameNode compares two documents without their line numbers and comments. It doesn't follow aliases, because it
+// compares their anchors too.
 func sameNode(a, b *yaml.Node) bool {
 	return a.Kind == b.Kind && a.ShortTag() == b.ShortTag() && a.Value == b.Value && a.Anchor == b.Anchor &&
 		slices.EqualFunc(a.Content, b.Content, sameNode)
 }
 
-// insertItem inserts an item into a list with dashes, after the given one. Comments and empty lines between two items can belong
-// to either of them. So it tries both places, and returns the first result that's correct, or nil.
+// insertItem inserts an item into a list with dashes, after the given one. Comments and empty lines between two items
+// can belong to either of them. So it tries both places, and returns the first result that's correct, or nil.
 func insertItem(data []byte, after *yaml.Node, text string, correct func([]byte) bool) []byte {
 	lines := splitLines(data)
 	first, dash := dashOf(lines, after.Line)
@@ -155,15 +158,16 @@ func insertItem(data []byte, after *yaml.Node, text string, correct func([]byte)
 func dashOf(lines [][]byte, line int) (first, dash int) {
 	for line = min(line, len(lines)); line > 0; line-- {
 		trimmed := bytes.TrimLeft(lines[line-1], " ")
-		if rest, found := bytes.CutPrefix(trimmed, []byte("-")); found && (len(rest) == 0 || bytes.IndexByte([]byte(" \t\r\n"), rest[0]) >= 0) {
+		if rest, found := bytes.CutPrefix(trimmed, []byte("-")); found &&
+			(len(rest) == 0 || bytes.IndexByte([]byte(" \t\r\n"), rest[0]) >= 0) {
 			return line, len(lines[line-1]) - len(trimmed)
 		}
 	}
 	return 0, 0
 }
 
-// endOf returns the number of lines up to the end of an item, without and with the empty lines after it. The item's dash has the
-// given indentation, and the item includes at least the given line.
+// endOf returns the number of lines up to the end of an item, without and with the empty lines after it. The item's
+// dash has the given indentation, and the item includes at least the given line.
 func endOf(lines [][]byte, line, dash int) (end, next int) {
 	end = line
 	for next = line; next < len(lines); next++ {
@@ -187,8 +191,8 @@ func lastLine(n *yaml.Node) int {
 	return line
 }
 
-// insertLines inserts an item after the given number of lines. It uses the file's own line breaks, and doesn't add one at the end
-// of the file.
+// insertLines inserts an item after the given number of lines. It uses the file's own line breaks, and doesn't add one
+// at the end of the file.
 func insertLines(lines [][]byte, at int, item string) []byte {
 	lineBreak := breakOf(lines)
 	item = strings.ReplaceAll(item, "\n", lineBreak)

@@ -36,7 +36,8 @@ func isIP(s string) bool {
 	return err == nil
 }
 
-// IsHostName reports whether s is a valid hostname (RFC 1123). It can also contain underscores, like names in /etc/hosts.
+// IsHostName reports whether s is a valid hostname (RFC 1123). It can also contain underscores, like names in
+// /etc/hosts.
 func IsHostName(s string) bool {
 	const label = `[A-Za-z0-9_]([-A-Za-z0-9_]{0,61}[A-Za-z0-9_])?`
 	return len(s) <= 253 && regexp.MustCompile(`^`+label+`(\.`+label+`)*\.?$`).MatchString(s)

@@ -26,10 +26,11 @@ func (c Change) String() string {
 	return c.Path + ": " + c.Before + " → " + c.After
 }
 
-// Changes returns the fields that change if o replaces the running configuration. A field with k0s's default value is the same as a missing
-// one. The defaults come from `k0s config create`.
+// Changes returns the fields that change if o replaces the running configuration. A field with k0s's default value is
+// the same as a missing one. The defaults come from `k0s config create`.
 //
-// It ignores metadata, SANs that only the running configuration has, and the addresses that are different for each controller.
+// It ignores metadata, SANs that only the running configuration has, and the addresses that are different for each
+// controller.
 func (o Object) Changes(running, defaults Object) []Change {
 	return K0s{Config: o}.Changes(o, running, defaults)
 }

@@ -53,7 +53,8 @@ func checkPair(r *reader, i int, h *HostEntry, j int, other *HostEntry) {
 	case h.Conn.Address() != "" && h.Conn.key() == other.Conn.key():
 		r.fail(h.Line, field, "%s is the same host as %s: remove one of the two", h.Conn, first)
 	case h.Address() != "" && h.Address() == other.Address():
-		r.fail(h.Line, field, "%s is also the address of %s: set a different privateAddress for each host", h.Address(), first)
+		r.fail(h.Line, field, "%s is also the address of %s: set a different privateAddress for each host", h.Address(),
+			first)
 	}
 	if h.Hostname != "" && strings.EqualFold(h.Hostname, other.Hostname) {
 		r.fail(h.Line, field+".hostname", "%s is also the name of %s: use a different name", h.Hostname, first)

@@ -161,8 +161,8 @@ func (h *HostEntry) IsController() bool {
 // RunsKubelet reports whether the host is a Node.
 func (h *HostEntry) RunsKubelet() bool { return h.Role == RoleWorker || h.Role == RoleControllerWorker }
 
-// Address returns the address that the other hosts use for this one: privateAddress, or else the connection's address, if other
-// hosts can reach it. If the file isn't enough to tell, for example with privateInterface, it returns "".
+// Address returns the address that the other hosts use for this one: privateAddress, or else the connection's address,
+// if other hosts can reach it. If the file isn't enough to tell, for example with privateInterface, it returns "".
 func (h *HostEntry) Address() string {
 	if h.PrivateAddress == "" && h.PrivateInterface != "" {
 		return ""

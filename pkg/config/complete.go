@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Complete adds the load balancer hosts from SetLoadBalancer, gets the load balancer's ports and address from the Cluster
-// document, and checks both documents against each other. Call it once before you use the file. The error has the type Problems.
-// Complete adds its warnings to Warnings.
+// Complete adds the load balancer hosts from SetLoadBalancer, gets the load balancer's ports and address from the
+// Cluster document, and checks both documents against each other. Call it once before you use the file. The error has
+// the type Problems. Complete adds its warnings to Warnings.
 func (f *File) Complete() error {
 	problems, warnings := f.complete()
 	if err := problems.orNil(); err != nil {
@@ -55,32 +55,37 @@ func (c *completion) warn(line int, field, format string, args ...any) {
 	c.warnings = append(c.warnings, Problem{c.Name, line, field, fmt.Sprintf(format, args...)})
 }
 
-// ownBalancing checks k0s's own load balancing, and gets the control plane's address from it if there's no other load balancer.
+// ownBalancing checks k0s's own load balancing, and gets the control plane's address from it if there's no other load
+// balancer.
 func (c *completion) ownBalancing() {
 	const network = "spec.k0s.config.spec.network."
 	config := c.Cluster.K0s.Config
 	switch {
 	case c.lb.None:
 		if len(c.Cluster.Workers()) > 0 && len(c.Cluster.Controllers()) > 1 && !config.NodeLocalLB() {
-			c.warn(c.Cluster.Line, network+"nodeLocalLoadBalancing.enabled", "without a load balancer, workers depend on a single controller: "+
-				"set it to true")
+			c.warn(c.Cluster.Line, network+"nodeLocalLoadBalancing.enabled",
+				"without a load balancer, workers depend on a single controller: set it to true")
 		}
 		return
 	case !c.lb.CPLB && config.NodeLocalLB():
-		c.fail(c.lines["k0s nllb"], network+"nodeLocalLoadBalancing.enabled", "node-local load balancing doesn't work with an external load "+
-			"balancer: set it to false, or remove it")
+		c.fail(c.lines["k0s nllb"], network+"nodeLocalLoadBalancing.enabled", "node-local load balancing doesn't "+
+			"work with an external load balancer: set it to false, or remove it")
 	case !c.lb.CPLB && config.CPLB():
-		c.warn(c.lines["k0s cplb"], network+"controlPlaneLoadBalancing.enabled", "with k0s's own control plane load balancing, k0s doesn't "+
-			"update the endpoints of kubernetes.default: set it to false, unless you need its virtual IP address")
+		c.warn(c.lines["k0s cplb"], network+"controlPlaneLoadBalancing.enabled", "with k0s's own control plane load "+
+			"balancing, k0s doesn't update the endpoints of kubernetes.default: set it to false, unless you need its "+
+			"virtual IP address")
 	case !c.lb.CPLB:
 		return
 	case config.VirtualAddress() == "":
-		c.fail(c.lines["k0s cplb"], network+"controlPlaneLoadBalancing", "no virtual address: set keepalived.vrrpInstances[0].virtualIPs")
+		c.fail(c.lines["k0s cplb"], network+"controlPlaneLoadBalancing",
+			"no virtual address: set keepalived.vrrpInstances[0].virtualIPs")
 	case isIP(config.ExternalAddress()) && !SameAddress(config.ExternalAddress(), config.VirtualAddress()):
-		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "this isn't the virtual address %s of k0s's own "+
-			"load balancing: correct it, unless something forwards its connections there", config.VirtualAddress())
+		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "this isn't the virtual "+
+			"address %s of k0s's own load balancing: correct it, unless something forwards its connections there",
+			config.VirtualAddress())
 	case len(c.Cluster.Workers()) > 0 && !config.NodeLocalLB() && config.ExternalAddress() == "":
-		c.warn(c.lines["k0s cplb"], network+"nodeLocalLoadBalancing.enabled", "workers would depend on a single controller: set it to true")
+		c.warn(c.lines["k0s cplb"], network+"nodeLocalLoadBalancing.enabled",
+			"workers would depend on a single controller: set it to true")
 	}
 	if c.lb.CPLB {
 		c.lb.Address = config.VirtualAddress()
@@ -103,7 +108,8 @@ func (c *completion) hosts() {
 	}
 	switch {
 	case c.lb.Command != "" && !c.lb.External():
-		c.fail(c.lines["lb command"], "spec.command", "this is only for load balancers without hosts: remove it, or the hosts")
+		c.fail(c.lines["lb command"], "spec.command", "this is only for load balancers without hosts: remove it, or "+
+			"the hosts")
 	case c.lb.Syncer.Enabled && c.lb.External():
 		c.warn(c.lines["lb syncer"], "spec.syncer", "ignored: the syncer only updates HAProxy hosts, and there are none")
 		c.lb.Syncer.Enabled = false
@@ -151,8 +157,9 @@ func (c *completion) ports() {
 		{"controllerJoin", &c.lb.Ports.ControllerJoin, config.K0sAPIPort(), "spec.api.k0sApiPort"},
 	} {
 		if *port.balancer != 0 && *port.balancer != port.controllers {
-			c.fail(c.lines["lb "+port.name], "spec.ports."+port.name, "%d has to be the same as spec.k0s.config.%s, which is %d: "+
-				"correct it, or remove it here", *port.balancer, port.k0sField, port.controllers)
+			c.fail(c.lines["lb "+port.name], "spec.ports."+port.name,
+				"%d has to be the same as spec.k0s.config.%s, which is %d: correct it, or remove it here",
+				*port.balancer, port.k0sField, port.controllers)
 		}
 		*port.balancer = port.controllers
 	}
@@ -205,19 +212,20 @@ func (c *completion) address() {
 			"spec.k0s.config.spec.api.externalAddress")
 		return
 	case external != "" && external != c.lb.Address && !c.lb.CPLB:
-		c.fail(line, "spec.address", "%s has to be the same as spec.k0s.config.spec.api.externalAddress in line %d, which is %s: "+
-			"correct or remove one of them", c.lb.Address, c.lines["k0s externalAddress"], external)
+		c.fail(line, "spec.address", "%s has to be the same as spec.k0s.config.spec.api.externalAddress in line %d, "+
+			"which is %s: correct or remove one of them", c.lb.Address, c.lines["k0s externalAddress"], external)
 	}
 	if former != "" {
-		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "%s belongs to a controller, so k0s gets the load "+
-			"balancer's address %s instead: write that here, too", former, c.lb.Address)
+		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "%s belongs to a "+
+			"controller, so k0s gets the load balancer's address %s instead: write that here, too", former, c.lb.Address)
 	}
 	for i, h := range c.Cluster.Hosts {
 		switch {
 		case h.Address() != c.lb.Address || c.isBalancer(h):
 		case c.lb.External() && h.IsController() && len(c.Cluster.Controllers()) > 1:
-			c.warn(line, "spec.address", "%s belongs to a single controller (spec.hosts[%d] in line %d), so the others don't help if it "+
-				"fails: use a load balancer, or a virtual IP address that moves between them", c.lb.Address, i, h.Line)
+			c.warn(line, "spec.address", "%s belongs to a single controller (spec.hosts[%d] in line %d), so the "+
+				"others don't help if it fails: use a load balancer, or a virtual IP address that moves between them",
+				c.lb.Address, i, h.Line)
 		case !c.lb.External():
 			c.fail(line, "spec.address", "%s is the address of the cluster's spec.hosts[%d] in line %d: "+
 				"use the load balancer's own address", c.lb.Address, i, h.Line)
@@ -231,13 +239,14 @@ func (c *completion) address() {
 	}
 	for i, h := range c.lb.Hosts {
 		if len(c.lb.Hosts) > 1 && h.ownAddress() == c.lb.Address {
-			c.warn(line, "spec.address", "%s belongs to a single load balancer host (spec.hosts[%d]), so the others don't help if "+
-				"that host fails: use a virtual IP address that moves between them", c.lb.Address, i)
+			c.warn(line, "spec.address", "%s belongs to a single load balancer host (spec.hosts[%d]), so the others "+
+				"don't help if that host fails: use a virtual IP address that moves between them", c.lb.Address, i)
 		}
 	}
 }
 
-// isControllers reports whether the address belongs to one of the controllers, as it often does in a cluster with a single controller.
+// isControllers reports whether the address belongs to one of the controllers, as it often does in a cluster with a
+// single controller.
 func (c *completion) isControllers(address string) bool {
 	return !c.lb.CPLB && slices.ContainsFunc(c.Cluster.Controllers(), func(h *HostEntry) bool {
 		return SameAddress(h.Address(), address) && !c.isBalancer(h)
@@ -269,9 +278,9 @@ func (c *completion) machines() {
 		}
 		for j, h := range c.Cluster.Hosts {
 			if h.IsController() && sameMachine(lb.Conn, lb.Address(), h.Conn, h.Address()) {
-				c.fail(lb.Line, field, "%s is also a controller (spec.hosts[%d] in line %d), and HAProxy and k0s would both need the "+
-					"ports %d, %d and %d: use another machine",
-					lb.Conn, j, h.Line, c.lb.Ports.KubeAPI, c.lb.Ports.Konnectivity, c.lb.Ports.ControllerJoin)
+				c.fail(lb.Line, field, "%s is also a controller (spec.hosts[%d] in line %d), and HAProxy and k0s "+
+					"would both need the ports %d, %d and %d: use another machine", lb.Conn, j, h.Line,
+					c.lb.Ports.KubeAPI, c.lb.Ports.Konnectivity, c.lb.Ports.ControllerJoin)
 			}
 		}
 	}

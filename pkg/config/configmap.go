@@ -11,9 +11,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
-// ParseConfigMap parses the cluster file in the ConfigMap kube-system/kubectl-ha. Messages refer to it by name. A user who can
-// write the ConfigMap isn't necessarily an administrator of the hosts or of this machine. So ParseConfigMap doesn't allow
-// variables, and only keeps the fields that Portable writes.
+// ParseConfigMap parses the cluster file in the ConfigMap kube-system/kubectl-ha. Messages refer to it by name. A user
+// who can write the ConfigMap isn't necessarily an administrator of the hosts or of this machine. So ParseConfigMap
+// doesn't allow variables, and only keeps the fields that Portable writes.
 func ParseConfigMap(name string, data []byte) (*File, error) {
 	s, err := sourceOf(name)
 	if err != nil {

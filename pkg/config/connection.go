@@ -121,7 +121,8 @@ func findForwarded(a, b *Connection) {
 	}
 }
 
-// addressOf returns the private address, or else the connection's address, if it's an IP address that other hosts can reach.
+// addressOf returns the private address, or else the connection's address, if it's an IP address that other hosts can
+// reach.
 func addressOf(private string, c Connection) string {
 	if private != "" {
 		return private

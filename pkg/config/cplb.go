@@ -7,7 +7,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
-// CPLB reports whether k0s's own control plane load balancing is enabled. keepalived on the controllers then assigns a virtual address.
+// CPLB reports whether k0s's own control plane load balancing is enabled. keepalived on the controllers then assigns a
+// virtual address.
 func (o Object) CPLB() bool {
 	return o.isTrue("spec", "network", "controlPlaneLoadBalancing", "enabled")
 }
@@ -24,8 +25,8 @@ func (o Object) vrrpInstances() []map[string]any {
 	return instances
 }
 
-// VirtualAddress returns the address that k0s's own load balancing assigns to a controller, or "". If there are several, it returns the
-// first one.
+// VirtualAddress returns the address that k0s's own load balancing assigns to a controller, or "". If there are
+// several, it returns the first one.
 func (o Object) VirtualAddress() string {
 	for _, instance := range o.vrrpInstances() {
 		if list := texts(instance["virtualIPs"]); len(list) > 0 {
@@ -39,8 +40,9 @@ func (o Object) VirtualAddress() string {
 	return ""
 }
 
-// Unicast reports whether keepalived sends its VRRP packets only to the other controllers. Each controller's configuration then lists all
-// others. With multicast, which is k0s's default, all controllers have the same configuration.
+// Unicast reports whether keepalived sends its VRRP packets only to the other controllers. Each controller's
+// configuration then lists all others. With multicast, which is k0s's default, all controllers have the same
+// configuration.
 func (o Object) Unicast() bool {
 	return slices.ContainsFunc(o.vrrpInstances(), func(instance map[string]any) bool {
 		return len(texts(instance["unicastPeers"])) > 0 || instance["unicastSourceIP"] != nil
@@ -72,8 +74,8 @@ func (o Object) UnicastSource() string {
 	return ""
 }
 
-// ForPeers returns the configuration for a controller whose keepalived exchanges VRRP packets with the other controllers. It also enables
-// k0s's own load balancing. With multicast, the peers don't matter.
+// ForPeers returns the configuration for a controller whose keepalived exchanges VRRP packets with the other
+// controllers. It also enables k0s's own load balancing. With multicast, the peers don't matter.
 func (o Object) ForPeers(address string, others []string) Object {
 	c := o.WithCPLB(true)
 	if !c.Unicast() {

@@ -21,8 +21,8 @@ const (
 	maxDepth = 100
 )
 
-// documents splits a file into its YAML documents, and skips empty ones. If the file isn't valid YAML, it only returns that
-// problem.
+// documents splits a file into its YAML documents, and skips empty ones. If the file isn't valid YAML, it only returns
+// that problem.
 func documents(name string, data []byte) ([]*yaml.Node, Problems) {
 	data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
 	if line, message := unreadable(data); message != "" {
@@ -80,8 +80,8 @@ func printable(r rune) bool {
 	return r >= 0xa0 && r <= 0xd7ff || r >= 0xe000 && r <= 0xfffd || r >= 0x10000
 }
 
-// syntaxError returns the line of a YAML error, and a message with the likely fix. The YAML library's own line number is often
-// wrong: it counts some lines from 0, or reports the start of a block instead of its end.
+// syntaxError returns the line of a YAML error, and a message with the likely fix. The YAML library's own line number
+// is often wrong: it counts some lines from 0, or reports the start of a block instead of its end.
 func syntaxError(data []byte, err error) (line int, message string) {
 	message = err.Error()
 	if m := regexp.MustCompile(`^yaml: (?:line (\d+): )?([\s\S]*)$`).FindStringSubmatch(message); m != nil {
@@ -118,8 +118,8 @@ func syntaxError(data []byte, err error) (line int, message string) {
 	return max(1, min(line, len(splitLines(data)))), fmt.Sprintf("invalid YAML: %s: %s", message, remedy)
 }
 
-// firstLineThatFails returns the line that causes the error. Without it and everything after it, the file has no error, or a
-// different one.
+// firstLineThatFails returns the line that causes the error. Without it and everything after it, the file has no error,
+// or a different one.
 func firstLineThatFails(data []byte, err error) int {
 	lines := splitLines(data)
 	message := func(e error) string {
@@ -162,8 +162,8 @@ func splitLines(data []byte) [][]byte {
 	return append(lines, data[start:])
 }
 
-// tooBig reports aliases that contain themselves, and documents that are too big or too deeply nested with their aliases
-// expanded.
+// tooBig reports aliases that contain themselves, and documents that are too big or too deeply nested with their
+// aliases expanded.
 func tooBig(root *yaml.Node) (line int, message string) {
 	type size struct{ nodes, depth int }
 	sizes := map[*yaml.Node]size{}

@@ -6,10 +6,12 @@ import (
 	"strings"
 )
 
-// IsPerHost reports whether k0s reads a field from k0s.yaml although dynamic configuration is enabled (k0s v1.36.3, GetClusterWideConfig).
+// IsPerHost reports whether k0s reads a field from k0s.yaml although dynamic configuration is enabled (k0s v1.36.3,
+// GetClusterWideConfig).
 func IsPerHost(path string) bool {
 	return slices.ContainsFunc([]string{
-		"spec.api.", "spec.storage.", "spec.installConfig.", "spec.network.controlPlaneLoadBalancing.", "spec.network.serviceCIDR.",
+		"spec.api.", "spec.storage.", "spec.installConfig.", "spec.network.controlPlaneLoadBalancing.",
+		"spec.network.serviceCIDR.",
 		"spec.network.clusterDomain.", "spec.network.primaryAddressFamily.",
 	}, func(prefix string) bool { return strings.HasPrefix(path+".", prefix) })
 }
@@ -25,8 +27,9 @@ func (o Object) ClusterWide() Object {
 	return kept
 }
 
-// AppliedTo returns a ClusterConfig object with the cluster-wide settings in o, like `kubectl apply`. It removes the fields that are in the
-// previously applied configuration, but not in o. All others stay, such as k0s's defaults and those from `k0s config edit`.
+// AppliedTo returns a ClusterConfig object with the cluster-wide settings in o, like `kubectl apply`. It removes the
+// fields that are in the previously applied configuration, but not in o. All others stay, such as k0s's defaults and
+// those from `k0s config edit`.
 func (o Object) AppliedTo(live, previous Object) Object {
 	result := maps.Clone(live)
 	result["spec"] = apply("spec", o["spec"], live["spec"], previous["spec"])
@@ -55,7 +58,8 @@ func apply(path string, wanted, live, previous any) any {
 	return result
 }
 
-// includes reports whether a value in the API has everything in another one. k0s and the API server add defaults, also in lists.
+// includes reports whether a value in the API has everything in another one. k0s and the API server add defaults, also
+// in lists.
 func includes(live, wanted any) bool {
 	switch wanted := wanted.(type) {
 	case nil:

@@ -18,8 +18,8 @@ type newHostEntry struct {
 	leftOut []string
 }
 
-// shared returns the fields that are usually the same for all hosts with the same role. The others, such as names and addresses,
-// are different for each host.
+// shared returns the fields that are usually the same for all hosts with the same role. The others, such as names and
+// addresses, are different for each host.
 func shared() []string {
 	return []string{"ssh", "openSSH", "localhost", "role", "noTaints", "privateInterface", "dataDir", "kubeletRootDir",
 		"environment", "uploadBinary", "useExistingK0s", "k0sBinaryPath", "k0sDownloadURL", "k0sInstallPath", "installFlags"}
@@ -91,7 +91,8 @@ func address(connection *yaml.Node, ssh *SSH) {
 	}
 }
 
-// installFlags returns the flags that all hosts with the model's role have, without those that only apply to a single host.
+// installFlags returns the flags that all hosts with the model's role have, without those that only apply to a single
+// host.
 func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, model int, other bool) *yaml.Node {
 	list := newMapping(0)
 	list.Kind, list.Tag = yaml.SequenceNode, "!!seq"
@@ -129,8 +130,8 @@ func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, mode
 	return list
 }
 
-// sharedKubeletArgs returns the kubelet arguments that all hosts with the model's role have, and the model's others. It leaves out those that
-// only apply to a single host.
+// sharedKubeletArgs returns the kubelet arguments that all hosts with the model's role have, and the model's others. It
+// leaves out those that only apply to a single host.
 func sharedKubeletArgs(hosts []*HostEntry, model *HostEntry) (shared, others []string) {
 	args, _ := KubeletArgs(model.InstallFlags)
 	for _, arg := range args {
@@ -175,8 +176,8 @@ func flagItems(host *yaml.Node) []flagItem {
 	return flags
 }
 
-// SharedFlags returns the flags of a running controller that new controllers need too. It leaves out flags that have their own
-// field, and those that only apply to this host.
+// SharedFlags returns the flags of a running controller that new controllers need too. It leaves out flags that have
+// their own field, and those that only apply to this host.
 func SharedFlags(args []string, h *HostEntry) []string {
 	kubelet, args := KubeletArgs(args)
 	var shared []string
@@ -199,7 +200,8 @@ func SharedFlags(args []string, h *HostEntry) []string {
 
 // fieldFlags returns the flags that have their own field in a host's entry, and those that we always set ourselves.
 func fieldFlags() []string {
-	return []string{"--config", "--token-file", "--data-dir", "--kubelet-root-dir", "--enable-worker", "--no-taints", "--single", "--force"}
+	return []string{"--config", "--token-file", "--data-dir", "--kubelet-root-dir", "--enable-worker", "--no-taints",
+		"--single", "--force"}
 }
 
 // isOwn reports whether a flag only applies to this host, because it contains the host's location, address or name.

@@ -9,12 +9,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// mapping is a mapping in a cluster file. Each type has a method that declares its fields, by calling field for each of them.
-// That's the only list of these fields: a fieldReader uses it to parse a file, and a fieldWriter to write one. The JSON Schema and
-// the check of the reference page also come from it.
+// mapping is a mapping in a cluster file. Each type has a method that declares its fields, by calling field for each of
+// them. That's the only list of these fields: a fieldReader uses it to parse a file, and a fieldWriter to write one.
+// The JSON Schema and the check of the reference page also come from it.
 type mapping interface {
-	// field declares a field. A reader calls read, even if the field is missing. A writer calls write, and leaves out the field if the
-	// result is nil or empty. For nested fields, write returns a func(mapping) that declares them, or a list of such functions.
+	// field declares a field. A reader calls read, even if the field is missing. A writer calls write, and leaves out
+	// the field if the result is nil or empty. For nested fields, write returns a func(mapping) that declares them, or
+	// a list of such functions.
 	field(name string, read func(value), write func() any)
 	// check declares a check of all fields. A reader runs it after it has read them.
 	check(func(fields))

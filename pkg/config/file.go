@@ -37,8 +37,8 @@ type Source struct {
 	LookupEnv func(name string) (string, bool) // like os.LookupEnv
 }
 
-// Load reads and completes the file at path. The load balancer hosts come from the command line (see SetLoadBalancer). If the
-// file has mistakes, the error has the type Problems and contains all of them.
+// Load reads and completes the file at path. The load balancer hosts come from the command line (see SetLoadBalancer).
+// If the file has mistakes, the error has the type Problems and contains all of them.
 func Load(path string, balancers ...string) (*File, error) {
 	data, err := readFile(path)
 	if err != nil {
@@ -47,8 +47,8 @@ func Load(path string, balancers ...string) (*File, error) {
 	return LoadText(path, data, balancers...)
 }
 
-// LoadHosts reads the file at path without completing it. It's for callers that only need the cluster's hosts, so the file
-// doesn't need a load balancer.
+// LoadHosts reads the file at path without completing it. It's for callers that only need the cluster's hosts, so the
+// file doesn't need a load balancer.
 func LoadHosts(path string) (*File, error) {
 	data, err := readFile(path)
 	if err != nil {
@@ -96,9 +96,9 @@ func LoadText(path string, data []byte, balancers ...string) (*File, error) {
 	return nil, problems.sorted()
 }
 
-// Parse parses a cluster file's content. Messages refer to the file by name, and relative paths start from its directory. Parse
-// expands "~" and environment variables. It does all checks that don't depend on flags, and Complete does the others. The error
-// has the type Problems.
+// Parse parses a cluster file's content. Messages refer to the file by name, and relative paths start from its
+// directory. Parse expands "~" and environment variables. It does all checks that don't depend on flags, and Complete
+// does the others. The error has the type Problems.
 func Parse(name string, data []byte) (*File, error) {
 	s, err := sourceOf(name)
 	if err != nil {
@@ -134,7 +134,8 @@ func (s Source) Parse(data []byte) (*File, error) {
 	return nil, problems.sorted()
 }
 
-// parse returns the problems and as much of the file as it could parse. If the file isn't valid YAML, it returns no File.
+// parse returns the problems and as much of the file as it could parse. If the file isn't valid YAML, it returns no
+// File.
 func (s Source) parse(data []byte) (*File, Problems) {
 	p := parser{
 		reader: reader{name: s.Name, lookupEnv: s.LookupEnv, paths: paths{dir: s.Dir, home: s.Home}},
@@ -238,7 +239,8 @@ const (
 	apiVersionClusterConfig = "k0s.k0sproject.io/v1beta1"
 )
 
-// kindOf returns a document's kind. If we don't support the document, it returns "", and reports a problem or a warning.
+// kindOf returns a document's kind. If we don't support the document, it returns "", and reports a problem or a
+// warning.
 func (p *parser) kindOf(doc value) string {
 	apiVersion, kind := doc.find("apiVersion"), doc.find("kind")
 	version, ok := apiVersion.required("write apiVersion: " + APIVersionK0sctl)
@@ -282,8 +284,8 @@ func (p *parser) kindOf(doc value) string {
 	return ""
 }
 
-// SetLoadBalancer adds a load balancer host from the command line, in the format [USER@]HOST[:PORT]. An IPv6 address with a port
-// needs brackets. If the file has a LoadBalancer document, that must not contain hosts then.
+// SetLoadBalancer adds a load balancer host from the command line, in the format [USER@]HOST[:PORT]. An IPv6 address
+// with a port needs brackets. If the file has a LoadBalancer document, that must not contain hosts then.
 func (f *File) SetLoadBalancer(spec string) error {
 	host, err := parseFlag(spec)
 	if err != nil {

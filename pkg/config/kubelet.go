@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// KubeletArgs splits the flags for `k0s install` into the kubelet's arguments, and the other flags. k0s splits the arguments at spaces, and
-// uses the flag's last value.
+// KubeletArgs splits the flags for `k0s install` into the kubelet's arguments, and the other flags. k0s splits the
+// arguments at spaces, and uses the flag's last value.
 func KubeletArgs(flags []string) (args, others []string) {
 	for i := 0; i < len(flags); i++ {
 		text, found := strings.CutPrefix(flags[i], kubeletArgs+"=")
@@ -40,8 +40,8 @@ func WithKubeletArgs(flags []string, more ...string) []string {
 	return append(others, kubeletArgs+"="+strings.Join(args, " "))
 }
 
-// NodeName returns the name that the file gives to the host's Node, in lower case. It's empty if the Node has the machine's hostname. Like in
-// k0sctl, the field hostname doesn't change the machine's own hostname.
+// NodeName returns the name that the file gives to the host's Node, in lower case. It's empty if the Node has the
+// machine's hostname. Like in k0sctl, the field hostname doesn't change the machine's own hostname.
 func (h *HostEntry) NodeName() string {
 	args, _ := KubeletArgs(h.InstallFlags)
 	for _, arg := range args {

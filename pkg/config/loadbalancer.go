@@ -9,8 +9,9 @@ import (
 	"time"
 )
 
-// LoadBalancer is the document of kind LoadBalancer. It describes HAProxy in front of the control plane, or a load balancer that the user
-// manages. If there's no such document, Complete creates a LoadBalancer with what follows from k0s's configuration.
+// LoadBalancer is the document of kind LoadBalancer. It describes HAProxy in front of the control plane, or a load
+// balancer that the user manages. If there's no such document, Complete creates a LoadBalancer with what follows from
+// k0s's configuration.
 type LoadBalancer struct {
 	Name         string
 	Address      string // the address that clients and hosts connect to, which is also k0s's spec.api.externalAddress
@@ -26,8 +27,8 @@ type LoadBalancer struct {
 	Syncer       Syncer
 	CPLB         bool // k0s's own control plane load balancing assigns the address to one of the controllers
 	None         bool // there's no load balancer; commands set Address to the controller that they use
-	// OnControllers says that the controllers have the address themselves. keepalived or kube-vip moves it between them, or it's the own
-	// address of one of them. The file doesn't show that, so commands find out on the hosts.
+	// OnControllers says that the controllers have the address themselves. keepalived or kube-vip moves it between
+	// them, or it's the own address of one of them. The file doesn't show that, so commands find out on the hosts.
 	OnControllers bool
 	Line          int // line number in the file, or 0 if there's no document
 }
@@ -136,8 +137,8 @@ func (s *Stats) fields(m mapping) {
 // Syncer has the settings for installing the syncer.
 type Syncer struct {
 	Enabled bool
-	// Image is the image's name in a registry. ImageArchive is an OCI archive on the user's machine, which is copied to the hosts.
-	// Only one of them is set.
+	// Image is the image's name in a registry. ImageArchive is an OCI archive on the user's machine, which is copied to
+	// the hosts. Only one of them is set.
 	Image        string
 	ImageArchive string
 	Helper       string // path of ha-lb-helper on the user's machine; default: the plugin finds it

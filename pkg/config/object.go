@@ -18,8 +18,8 @@ const (
 	DefaultKonnectivityPort = 8132
 )
 
-// Object is a k0s configuration (k0s.yaml). It consists of map[string]any, []any and single values, and also keeps fields that we
-// don't know.
+// Object is a k0s configuration (k0s.yaml). It consists of map[string]any, []any and single values, and also keeps
+// fields that we don't know.
 type Object map[string]any
 
 // ParseObject parses a k0s.yaml. For an empty one, it returns an empty Object. The error has the type Problems.
@@ -204,9 +204,9 @@ func (o Object) KonnectivityPort() int {
 	return o.number(DefaultKonnectivityPort, "spec", "konnectivity", "agentPort")
 }
 
-// ForController returns the configuration for a single controller, and a list of the changes. It sets the controller's own
-// address for the API and for etcd peers. It sets externalAddress to the load balancer's address. It adds that address and the
-// extra SANs to the API server's certificate. If an address is empty, the field stays the same.
+// ForController returns the configuration for a single controller, and a list of the changes. It sets the controller's
+// own address for the API and for etcd peers. It sets externalAddress to the load balancer's address. It adds that
+// address and the extra SANs to the API server's certificate. If an address is empty, the field stays the same.
 func (o Object) ForController(address, externalAddress string, extraSANs []string) (Object, []string) {
 	c := o.Clone()
 	if c == nil {

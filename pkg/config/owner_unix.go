@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// keepOwner gives a file the same owner as another one. That's only necessary for root, for example with sudo, because other
-// users already own the new file.
+// keepOwner gives a file the same owner as another one. That's only necessary for root, for example with sudo, because
+// other users already own the new file.
 func keepOwner(file *os.File, like fs.FileInfo) error {
 	owner, known := like.Sys().(*syscall.Stat_t)
 	if !known || os.Geteuid() != 0 {

@@ -74,7 +74,8 @@ func merged(a, b value) value {
 			if child == nil {
 				child = &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Line: v.line}
 			}
-			node.Content = append(node.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: name, Line: v.line}, child)
+			node.Content = append(node.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: name,
+				Line: v.line}, child)
 		}
 		theirs := map[string]value{}
 		entries := b.entries()

@@ -54,7 +54,8 @@ func (v value) sshAddress() string {
 
 func (v value) openSSHAddress() string {
 	text, ok := v.required("write the host's IP address, its name, or its alias in ssh_config")
-	if ok && (strings.HasPrefix(text, "-") || strings.ContainsFunc(text, isBlank) || strings.ContainsAny(text, shellCharacters)) {
+	if ok && (strings.HasPrefix(text, "-") || strings.ContainsFunc(text, isBlank) ||
+		strings.ContainsAny(text, shellCharacters)) {
 		v.fail("%q isn't a valid address or alias", text)
 	}
 	return withoutBrackets(text)

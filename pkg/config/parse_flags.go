@@ -11,8 +11,8 @@ type flagWord struct {
 	item value
 }
 
-// applyInstallFlags parses the flags for `k0s install`. If a flag has its own field in the host's entry, it sets that field instead,
-// like k0sctl.
+// applyInstallFlags parses the flags for `k0s install`. If a flag has its own field in the host's entry, it sets that
+// field instead, like k0sctl.
 func applyInstallFlags(f fields, h *HostEntry, c *Cluster) {
 	var words []flagWord
 	for _, item := range f.at("installFlags").items() {
@@ -34,7 +34,8 @@ func applyInstallFlags(f fields, h *HostEntry, c *Cluster) {
 // kubeletArgs is a flag whose value consists of flags for the kubelet.
 const kubeletArgs = "--kubelet-extra-args"
 
-// flagWordsOf splits an item of installFlags into words. It can contain several flags, as in cfctl. But everything after
+// flagWordsOf splits an item of installFlags into words. It can contain several flags, as in cfctl. But everything
+// after
 // --kubelet-extra-args belongs to that flag, as in k0sctl, unless its value is in quotes.
 func flagWordsOf(item string) ([]string, error) {
 	before, value, found := strings.Cut(item, kubeletArgs)
@@ -124,8 +125,8 @@ func (r flagReader) pathFlag(word flagWord, name, text string) {
 		word.item.warn("ignoring --token-file: join tokens are in a separate file, and removed after use")
 	default:
 		if text != "/etc/k0s/k0s.yaml" {
-			word.item.warn("ignoring %s: k0s's configuration has to be /etc/k0s/k0s.yaml, because `k0s token` and `k0s etcd` use no "+
-				"other file", name)
+			word.item.warn("ignoring %s: k0s's configuration has to be /etc/k0s/k0s.yaml, because `k0s token` and "+
+				"`k0s etcd` use no other file", name)
 		}
 	}
 }

@@ -100,7 +100,8 @@ func (h *Hooks) write() any {
 }
 
 func (v value) role() Role {
-	v.expect(form{kind: formWord, words: []string{string(RoleController), string(RoleControllerWorker), string(RoleWorker)}})
+	v.expect(form{kind: formWord, words: []string{string(RoleController), string(RoleControllerWorker),
+		string(RoleWorker)}})
 	s, ok := v.required("use controller, controller+worker or worker")
 	if !ok {
 		return ""
@@ -121,8 +122,8 @@ func failNoTaints(v value, role Role) {
 }
 
 func failSingle(v value) {
-	v.fail("other controllers can't join a single node, because its data is in SQLite, which k0s can't convert to etcd: set up new hosts " +
-		"with the role controller+worker and noTaints: true")
+	v.fail("other controllers can't join a single node, because its data is in SQLite, which k0s can't convert to " +
+		"etcd: set up new hosts with the role controller+worker and noTaints: true")
 }
 
 func (v value) networkInterface() string {
@@ -148,7 +149,8 @@ func (v value) peerAddress() string {
 // stateDir parses a directory for k0s's data.
 func (v value) stateDir() string { return v.checkStateDir(v.str()) }
 
-// checkStateDir checks a directory for k0s's data. It rejects "/", because `k0s reset` deletes everything in this directory.
+// checkStateDir checks a directory for k0s's data. It rejects "/", because `k0s reset` deletes everything in this
+// directory.
 func (v value) checkStateDir(s string) string {
 	v.checkRemote(s)
 	if strings.Trim(s, "/.") == "" && s != "" {
@@ -227,8 +229,8 @@ func (u *UploadFile) checkFields(f fields) {
 	}
 }
 
-// permissions parses a file mode. Like k0sctl, it rejects 644 without a leading zero, because YAML treats that as a decimal number,
-// which would be the mode 1204.
+// permissions parses a file mode. Like k0sctl, it rejects 644 without a leading zero, because YAML treats that as a
+// decimal number, which would be the mode 1204.
 func (v value) permissions() string {
 	v.expect(form{kind: formText})
 	text, tag, ok := v.scalar()

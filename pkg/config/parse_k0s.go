@@ -6,8 +6,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// k0sConfig parses spec.k0s.config. It keeps all fields, but only checks those that matter for high availability. k0s checks the
-// others itself.
+// k0sConfig parses spec.k0s.config. It keeps all fields, but only checks those that matter for high availability. k0s
+// checks the others itself.
 func (p *parser) k0sConfig(v value, c *Cluster) {
 	c.K0s.Config, c.K0s.written = v.object(), writtenBelow(v, leafOf)
 	at := func(path string) value { return v.find(strings.Split(path, ".")...) }
@@ -28,7 +28,8 @@ func (p *parser) k0sConfig(v value, c *Cluster) {
 	for _, field := range []string{"externalAddress", "port", "k0sApiPort"} {
 		p.file.lines["k0s "+field] = at("spec.api." + field).line
 	}
-	for name, field := range map[string]string{"k0s nllb": "nodeLocalLoadBalancing", "k0s cplb": "controlPlaneLoadBalancing"} {
+	for name, field := range map[string]string{"k0s nllb": "nodeLocalLoadBalancing",
+		"k0s cplb": "controlPlaneLoadBalancing"} {
 		enabled := at("spec.network." + field + ".enabled")
 		enabled.boolean()
 		p.file.lines[name] = enabled.line
@@ -68,14 +69,14 @@ func (p *parser) k0sStorage(at func(string) value) {
 	case s != "kine":
 		storage.fail("%q isn't valid: use etcd, or remove it", s)
 	case database == "" || strings.HasPrefix(database, "sqlite"):
-		storage.fail("other controllers can't join, because the data is in SQLite: use etcd, or remove it. k0s can't convert a running " +
-			"cluster, so set up a new one")
+		storage.fail("other controllers can't join, because the data is in SQLite: use etcd, or remove it. k0s can't " +
+			"convert a running cluster, so set up a new one")
 	default:
-		storage.fail("controllers that share an external database aren't supported, because all commands find the controllers through " +
-			"etcd: use etcd, or remove it. k0s can't convert a running cluster, so set up a new one")
+		storage.fail("controllers that share an external database aren't supported, because all commands find the " +
+			"controllers through etcd: use etcd, or remove it. k0s can't convert a running cluster, so set up a new one")
 	}
 	if external := at("spec.storage.etcd.externalCluster"); external.present() {
-		external.fail("an external etcd cluster isn't supported, because all commands find the controllers through their own etcd: " +
-			"remove it")
+		external.fail("an external etcd cluster isn't supported, because all commands find the controllers through " +
+			"their own etcd: remove it")
 	}
 }

@@ -22,8 +22,9 @@ var (
 	query       = regexp.MustCompile(`(://[^?\s]+\?)[^\s"',\]}]+`)
 )
 
-// Redact hides text that may be secret in a cluster file or a k0s.yaml, so that we can show it. That includes everything in
-// fields such as "password" and "environment", a file's data, a chart's values, and passwords in URLs and flags.
+// Redact hides text that may be secret in a cluster file or a k0s.yaml, so that we can show it. That includes
+// everything in fields such as "password" and "environment", a file's data, a chart's values, and passwords in URLs and
+// flags.
 func Redact(data []byte) ([]byte, error) {
 	data = hideVariables(data)
 	docs, problems := documents("", data)
@@ -91,8 +92,8 @@ func (r *redactor) find(n *yaml.Node, secret bool) {
 	}
 }
 
-// place records the positions at which secret and other text starts. Secret text ends where the next node that isn't secret
-// starts.
+// place records the positions at which secret and other text starts. Secret text ends where the next node that isn't
+// secret starts.
 func (r *redactor) place(data []byte, n *yaml.Node) {
 	secret := r.secret[n]
 	if len(r.starts) == 0 || r.starts[len(r.starts)-1].secret != secret {
@@ -103,8 +104,8 @@ func (r *redactor) place(data []byte, n *yaml.Node) {
 	}
 }
 
-// hide replaces a secret text, but keeps the parts that belong to the following node: its line break and indentation, or the
-// comma before it.
+// hide replaces a secret text, but keeps the parts that belong to the following node: its line break and indentation,
+// or the comma before it.
 func hide(text string) string {
 	lines := strings.Split(text, "\n")
 	if len(lines) == 1 {

@@ -11,8 +11,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// RemoveHost removes the host with this connection from the cluster file at path, and changes nothing else. It reports whether
-// the file had such a host. It replaces the file atomically and keeps its mode.
+// RemoveHost removes the host with this connection from the cluster file at path, and changes nothing else. It reports
+// whether the file had such a host. It replaces the file atomically and keeps its mode.
 func RemoveHost(path string, conn Connection) (removed bool, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -32,8 +32,8 @@ func byHand(path string, conn Connection, err error) error {
 	return fmt.Errorf("removing %s from %s: %w: remove its entry by hand", conn, path, err)
 }
 
-// TextWithoutHost returns the file's content without the host, or nil if the file has no entry for it. The path is only for error
-// messages.
+// TextWithoutHost returns the file's content without the host, or nil if the file has no entry for it. The path is only
+// for error messages.
 func TextWithoutHost(path string, data []byte, conn Connection) ([]byte, error) {
 	s, err := sourceOf(path)
 	if err != nil {
@@ -67,8 +67,8 @@ func (s Source) textWithout(data []byte, conn Connection) ([]byte, error) {
 	return showVariables(edited), err
 }
 
-// withoutHost removes an entry from spec.hosts, with its comments and an empty line next to it. Then it parses the result, and
-// compares it with the original. Only that entry may be missing.
+// withoutHost removes an entry from spec.hosts, with its comments and an empty line next to it. Then it parses the
+// result, and compares it with the original. Only that entry may be missing.
 func withoutHost(data []byte, index int) ([]byte, error) {
 	before, hosts, err := hostList("", data)
 	if err != nil {
@@ -212,8 +212,8 @@ func offsetOf(data []byte, line, column int) int {
 // flowEntry is an entry in a list in brackets. next is the offset after the comma and spaces that follow it.
 type flowEntry struct{ from, to, next int }
 
-// flowEntries returns the entries of the list with the first opening bracket at or after start. They don't include the white
-// space and comments around them.
+// flowEntries returns the entries of the list with the first opening bracket at or after start. They don't include the
+// white space and comments around them.
 func flowEntries(data []byte, start int) []flowEntry {
 	var entries []flowEntry
 	depth, from, to := 0, -1, 0

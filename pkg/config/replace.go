@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Replace replaces a file's content atomically. The file keeps its mode. If the path is a symbolic link, Replace changes the
-// link's target.
+// Replace replaces a file's content atomically. The file keeps its mode. If the path is a symbolic link, Replace
+// changes the link's target.
 func Replace(path string, data []byte) error {
 	if err := replace(path, data); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)

@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// substitute replaces environment variables in the whole text, like k0sctl: $NAME, ${NAME}, ${NAME:-default}, ${NAME-default},
-// ${NAME:+other}, and $$ for a dollar sign. Variables that aren't set are empty. A dollar sign before anything else stays, such as in
-// $(command), or in $1, which no environment has. substitute returns the new text, and the original line of each of its lines.
+// substitute replaces environment variables in the whole text, like k0sctl: $NAME, ${NAME}, ${NAME:-default},
+// ${NAME-default}, ${NAME:+other}, and $$ for a dollar sign. Variables that aren't set are empty. A dollar sign before
+// anything else stays, such as in $(command), or in $1, which no environment has. substitute returns the new text, and
+// the original line of each of its lines.
 func (r *reader) substitute(data []byte) (text []byte, lines []int) {
 	r.variables = map[string]string{}
 	original := splitLines(data)
@@ -144,7 +145,8 @@ func closingBrace(s string) int {
 // firstHidden is the first of the private-use characters that hideVariables uses.
 const firstHidden = 0xe000
 
-// editable returns the text of a cluster file with hidden variables. It returns an error if showVariables couldn't restore every byte.
+// editable returns the text of a cluster file with hidden variables. It returns an error if showVariables couldn't
+// restore every byte.
 func editable(data []byte) ([]byte, error) {
 	hidden := hideVariables(data)
 	if !bytes.Equal(showVariables(hidden), data) {
@@ -153,8 +155,8 @@ func editable(data []byte) ([]byte, error) {
 	return hidden, nil
 }
 
-// hideVariables replaces the special characters in each ${...}, so that the text is valid YAML before its variables are replaced. Line
-// breaks and columns stay the same.
+// hideVariables replaces the special characters in each ${...}, so that the text is valid YAML before its variables are
+// replaced. Line breaks and columns stay the same.
 func hideVariables(data []byte) []byte {
 	var hidden []byte
 	for _, line := range splitLines(data) {

@@ -36,8 +36,8 @@ func CheckTarget(text string) error {
 	return nil
 }
 
-// Find returns the host for [USER@]HOST[:PORT], or nil. HOST can be the connection's address, privateAddress or hostname. If
-// several hosts have the same address, the port selects one.
+// Find returns the host for [USER@]HOST[:PORT], or nil. HOST can be the connection's address, privateAddress or
+// hostname. If several hosts have the same address, the port selects one.
 func (c *Cluster) Find(target string) *HostEntry {
 	wanted, err := parseTarget(target)
 	if err != nil {

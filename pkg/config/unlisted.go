@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// ConnectionsTo returns the ways to connect to a host that isn't in the file: with the settings of each host in the file, and then with
-// ssh_config alone.
+// ConnectionsTo returns the ways to connect to a host that isn't in the file: with the settings of each host in the
+// file, and then with ssh_config alone.
 func (c *Cluster) ConnectionsTo(address string) []Connection {
 	var all []Connection
 	add := func(conn Connection) {

@@ -21,8 +21,8 @@ type reader struct {
 	variables map[string]string     // the values of the variables that the file uses
 	written   map[*yaml.Node]string // the values that may be secret, as they're written in the file
 
-	// onExpect receives what the parser expects at each place. It may be nil. A test uses it to create the JSON Schema from the
-	// parser.
+	// onExpect receives what the parser expects at each place. It may be nil. A test uses it to create the JSON Schema
+	// from the parser.
 	onExpect func(path string, f form)
 }
 
@@ -109,8 +109,8 @@ type entry struct {
 	value
 }
 
-// entries returns a mapping's entries in the file's order, including those from merge keys (<<). The mapping's own entries take
-// precedence over merged ones.
+// entries returns a mapping's entries in the file's order, including those from merge keys (<<). The mapping's own
+// entries take precedence over merged ones.
 func (v value) entries() []entry {
 	if !v.present() {
 		return nil
@@ -154,8 +154,8 @@ func (v value) entries() []entry {
 	return own
 }
 
-// mergeEntries returns the entries of a merge key's value: a mapping, or a list of mappings, in which the first one takes
-// precedence.
+// mergeEntries returns the entries of a merge key's value: a mapping, or a list of mappings, in which the first one
+// takes precedence.
 func (v value) mergeEntries(path string) []entry {
 	switch {
 	case v.present() && v.node.Kind == yaml.MappingNode:
@@ -359,8 +359,8 @@ func (v value) texts() []string {
 	return texts
 }
 
-// plain converts the value to Go types: map[string]any, []any, string, int, int64, uint64, float64, bool and nil. It accepts the
-// booleans of YAML 1.1, like k0s.
+// plain converts the value to Go types: map[string]any, []any, string, int, int64, uint64, float64, bool and nil. It
+// accepts the booleans of YAML 1.1, like k0s.
 func (v value) plain() any {
 	v.expect(form{kind: formAny})
 	if !v.present() {

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// splitWords splits a command line into words like a POSIX shell, and handles quotes and backslashes. No shell runs the words, so all
-// other characters are plain text.
+// splitWords splits a command line into words like a POSIX shell, and handles quotes and backslashes. No shell runs the
+// words, so all other characters are plain text.
 func splitWords(s string) ([]string, error) {
 	var words []string
 	var word strings.Builder

@@ -113,7 +113,8 @@ func (c Connection) portable(address, home string) Connection {
 		return Connection{SSH: c.SSH.portable(home)}
 	case c.OpenSSH != nil:
 		o := c.OpenSSH
-		return Connection{OpenSSH: &OpenSSH{Address: o.Address, User: o.User, Port: o.Port, KeyPath: portablePath(o.KeyPath, home)}}
+		return Connection{OpenSSH: &OpenSSH{Address: o.Address, User: o.User, Port: o.Port,
+			KeyPath: portablePath(o.KeyPath, home)}}
 	case c.Localhost && address != "":
 		return Connection{SSH: &SSH{Address: address, User: defaultUser, Port: defaultSSHPort}}
 	}

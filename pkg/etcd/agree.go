@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Disagreements lists contradictions between the reachable members about the cluster ID, the member list or the leader. If there
-// are any, no single member's answer is reliable.
+// Disagreements lists contradictions between the reachable members about the cluster ID, the member list or the leader.
+// If there are any, no single member's answer is reliable.
 func (s State) Disagreements() []string { return s.disagreements() }
 
 // disagreements ignores the answers of the excepted members.

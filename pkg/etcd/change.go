@@ -11,12 +11,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// ErrUnsafe means that etcd itself refused a change because it isn't safe. etcd knows more than its members report, for example
-// whether a learner has caught up.
+// ErrUnsafe means that etcd itself refused a change because it isn't safe. etcd knows more than its members report, for
+// example whether a learner has caught up.
 var ErrUnsafe = errors.New("etcd refused")
 
 func markUnsafe(err error) error {
-	for _, refusal := range []error{rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrUnhealthy} {
+	for _, refusal := range []error{rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrMemberNotEnoughStarted,
+		rpctypes.ErrUnhealthy} {
 		if errors.Is(err, refusal) {
 			return fmt.Errorf("%w: %w", ErrUnsafe, err)
 		}
@@ -24,8 +25,8 @@ func markUnsafe(err error) error {
 	return err
 }
 
-// Remove removes a member. Call it on a client of another member, and check CanRemove first. If the member no longer exists,
-// that's not an error.
+// Remove removes a member. Call it on a client of another member, and check CanRemove first. If the member no longer
+// exists, that's not an error.
 func (c *Client) Remove(ctx context.Context, member Member) error {
 	_, err := c.api.MemberRemove(ctx, member.ID)
 	if err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
@@ -34,8 +35,8 @@ func (c *Client) Remove(ctx context.Context, member Member) error {
 	return nil
 }
 
-// Promote turns a learner into a voter. It works on a client of any member. If the learner hasn't caught up with the leader, etcd
-// refuses with ErrUnsafe. If it's already a voter, that's not an error.
+// Promote turns a learner into a voter. It works on a client of any member. If the learner hasn't caught up with the
+// leader, etcd refuses with ErrUnsafe. If it's already a voter, that's not an error.
 func (c *Client) Promote(ctx context.Context, member Member) error {
 	if _, err := c.api.MemberPromote(ctx, member.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotLearner) {
 		return fmt.Errorf("promoting %s to an etcd voter: %w", member, markUnsafe(err))
@@ -54,8 +55,8 @@ func (c *Client) SetPeer(ctx context.Context, member Member, peer string) error 
 	return nil
 }
 
-// MoveLeader transfers the leadership, and returns when the other member is the leader. It only works on a client of the current
-// leader.
+// MoveLeader transfers the leadership, and returns when the other member is the leader. It only works on a client of
+// the current leader.
 func (c *Client) MoveLeader(ctx context.Context, to Member) error {
 	if _, err := c.api.MoveLeader(ctx, to.ID); err != nil {
 		return fmt.Errorf("transferring etcd's leadership to %s: %w", to, err)
@@ -63,8 +64,9 @@ func (c *Client) MoveLeader(ctx context.Context, to Member) error {
 	return nil
 }
 
-// Compact deletes the history of all keys, so that Defragment can free its space. The API server compacts etcd every 5 minutes, but
-// not while the alarm NOSPACE is active, because it has to write a key for that (k8s.io/apiserver, pkg/storage/etcd3/compact.go).
+// Compact deletes the history of all keys, so that Defragment can free its space. The API server compacts etcd every 5
+// minutes, but not while the alarm NOSPACE is active, because it has to write a key for that (k8s.io/apiserver,
+// pkg/storage/etcd3/compact.go).
 func (c *Client) Compact(ctx context.Context) error {
 	now, err := c.api.Get(ctx, "/", clientv3.WithCountOnly())
 	if err == nil {
@@ -87,7 +89,8 @@ func (c *Client) Defragment(ctx context.Context) error {
 
 // Disarm disarms an alarm. If its cause still exists, etcd raises it again.
 func (c *Client) Disarm(ctx context.Context, alarm Alarm) error {
-	kind := clientv3.AlarmMember{MemberID: alarm.Member, Alarm: etcdserverpb.AlarmType(etcdserverpb.AlarmType_value[alarm.Type])}
+	kind := clientv3.AlarmMember{MemberID: alarm.Member,
+		Alarm: etcdserverpb.AlarmType(etcdserverpb.AlarmType_value[alarm.Type])}
 	if _, err := c.api.AlarmDisarm(ctx, &kind); err != nil {
 		return fmt.Errorf("disarming etcd alarm %s: %w", alarm, err)
 	}

@@ -1,4 +1,5 @@
-// Package etcd checks and changes the etcd cluster of a k0s control plane. It connects to each member through its own SSH tunnel.
+// Package etcd checks and changes the etcd cluster of a k0s control plane. It connects to each member through its own
+// SSH tunnel.
 package etcd
 
 import (
@@ -22,9 +23,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// clientURL is the client URL that every member of a k0s cluster advertises. It only works on the member's own host (k0s v1.36.3,
-// pkg/component/controller/etcd.go). So a client can't use the advertised URLs to find the other members, and each member needs
-// its own Client.
+// clientURL is the client URL that every member of a k0s cluster advertises. It only works on the member's own host
+// (k0s v1.36.3, pkg/component/controller/etcd.go). So a client can't use the advertised URLs to find the other members,
+// and each member needs its own Client.
 const clientURL = "https://127.0.0.1:2379"
 
 // Conn is a connection to the controller on which a member runs.
@@ -42,7 +43,8 @@ type Client struct {
 // Connect returns a client for the member on that host. It uses the API server's client certificate from dataDir (k0s's
 // --data-dir), and verifies the member's certificate with etcd's own CA. The caller closes the client.
 //
-// Most requests wait until the member is reachable. But if the host returns the error lost, it won't be again, so they return that error.
+// Most requests wait until the member is reachable. But if the host returns the error lost, it won't be again, so they
+// return that error.
 func Connect(ctx context.Context, host Conn, dataDir string, lost error) (*Client, error) {
 	tlsConfig, err := clientTLS(ctx, host, dataDir)
 	if err != nil {
@@ -130,13 +132,15 @@ func (d *dialer) whileAlive(ctx context.Context, request func(context.Context) e
 	return nil
 }
 
-func (d *dialer) intercept(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
-	options ...grpc.CallOption) error {
-	return d.whileAlive(ctx, func(ctx context.Context) error { return invoke(ctx, method, request, response, conn, options...) })
+func (d *dialer) intercept(ctx context.Context, method string, request, response any, conn *grpc.ClientConn,
+	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	return d.whileAlive(ctx, func(ctx context.Context) error {
+		return invoke(ctx, method, request, response, conn, options...)
+	})
 }
 
-// cause returns the readable part of a request's error. gRPC hides a failed tunnel behind its own errors, so cause returns the
-// tunnel's error instead.
+// cause returns the readable part of a request's error. gRPC hides a failed tunnel behind its own errors, so cause
+// returns the tunnel's error instead.
 func (c *Client) cause(err error) error {
 	c.dial.mu.Lock()
 	defer c.dial.mu.Unlock()
@@ -170,8 +174,8 @@ func (c *Client) list(ctx context.Context, options ...clientv3.OpOption) ([]Memb
 	return members, nil
 }
 
-// RemoveIdle removes a learner or a member that never started. That's always safe, because no quorum depends on it. If the member
-// no longer exists, that's not an error.
+// RemoveIdle removes a learner or a member that never started. That's always safe, because no quorum depends on it. If
+// the member no longer exists, that's not an error.
 func (c *Client) RemoveIdle(ctx context.Context, member Member) error {
 	if !member.Idle() {
 		return fmt.Errorf("removing %s from etcd: it's a voter", member)

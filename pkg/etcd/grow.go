@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// CanGrow returns an error if it isn't safe to add members. All members must be healthy, except the exempt ones: those that the
-// caller is adding, and those that it can't reach by design.
+// CanGrow returns an error if it isn't safe to add members. All members must be healthy, except the exempt ones: those
+// that the caller is adding, and those that it can't reach by design.
 func CanGrow(s State, exempt func(Member) bool) error { return allHealthy(s, exempt) }
 
 // CanRestart is like CanGrow, for the restart of an exempt member. That's also safe if etcd is full.
@@ -22,8 +22,8 @@ func allHealthy(s State, exempt func(Member) bool, harmlessAlarms ...string) err
 			reasons = append(reasons, problem)
 		}
 		if m.Learner {
-			reasons = append(reasons, fmt.Errorf("%s is still a learner (peer %s): wait until it's a voter, or, if its join failed, "+
-				"run `kubectl etcd-members remove %x`", m, m.PeerHost(), m.ID))
+			reasons = append(reasons, fmt.Errorf("%s is still a learner (peer %s): wait until it's a voter, or, if "+
+				"its join failed, run `kubectl etcd-members remove %x`", m, m.PeerHost(), m.ID))
 		}
 	}
 	reasons = append(reasons, s.alarmErrors(harmlessAlarms...)...)

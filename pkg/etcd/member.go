@@ -96,8 +96,8 @@ func Quorum(n int) int { return n/2 + 1 }
 // Tolerates returns how many of n voters can fail before the quorum is lost.
 func Tolerates(n int) int { return max(0, n-Quorum(n)) }
 
-// CanAdd returns an error if no member can be added now. etcd allows only one learner at a time. A member that was added but
-// never started counts towards the quorum (https://etcd.io/docs/v3.6/op-guide/runtime-configuration/).
+// CanAdd returns an error if no member can be added now. etcd allows only one learner at a time. A member that was
+// added but never started counts towards the quorum (https://etcd.io/docs/v3.6/op-guide/runtime-configuration/).
 func CanAdd(members []Member, alarms []string) error {
 	var problems []error
 	for _, m := range members {

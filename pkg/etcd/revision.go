@@ -15,9 +15,10 @@ import (
 // revisionStep is how far AdvanceRevision moves. etcd's documentation recommends this number for Kubernetes.
 const revisionStep = 1_000_000_000
 
-// AdvanceRevision changes a snapshot file so that a cluster restored from it continues with a much higher revision, and so that all earlier
-// revisions are compacted. Otherwise, clients that saw newer revisions before would miss changes. After this, Kubernetes' clients read
-// everything again. It's what `etcdutl snapshot restore --bump-revision 1000000000 --mark-compacted` does (etcd v3.6, etcdutl/snapshot).
+// AdvanceRevision changes a snapshot file so that a cluster restored from it continues with a much higher revision, and
+// so that all earlier revisions are compacted. Otherwise, clients that saw newer revisions before would miss changes.
+// After this, Kubernetes' clients read everything again. It's what `etcdutl snapshot restore --bump-revision 1000000000
+// --mark-compacted` does (etcd v3.6, etcdutl/snapshot).
 func AdvanceRevision(path string) error {
 	if err := advanceRevision(path); err != nil {
 		return fmt.Errorf("changing the revision of the etcd snapshot: %w", err)
@@ -25,7 +26,8 @@ func AdvanceRevision(path string) error {
 	return nil
 }
 
-// Restored reports whether the member's data can come from a snapshot that AdvanceRevision has changed. A new cluster's can't.
+// Restored reports whether the member's data can come from a snapshot that AdvanceRevision has changed. A new cluster's
+// can't.
 func (s Status) Restored() bool { return s.Revision >= revisionStep }
 
 func advanceRevision(path string) error {
@@ -58,7 +60,8 @@ func advanceRevision(path string) error {
 	return appendChecksum(path)
 }
 
-// revisionKey returns the key under which etcd stores the first change of a revision: two numbers, separated by an underscore.
+// revisionKey returns the key under which etcd stores the first change of a revision: two numbers, separated by an
+// underscore.
 func revisionKey(revision uint64) []byte {
 	return append(binary.BigEndian.AppendUint64(nil, revision), "_\x00\x00\x00\x00\x00\x00\x00\x00"...)
 }

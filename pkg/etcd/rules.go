@@ -11,8 +11,8 @@ import (
 
 // CanRemove returns an error if it isn't safe to remove a member. All other members must be healthy.
 //
-// If the member is unreachable, its removal is a repair, because the quorum doesn't grow. So the members in mayBeDown can be
-// unreachable too, as long as the healthy members are a quorum of the remaining ones.
+// If the member is unreachable, its removal is a repair, because the quorum doesn't grow. So the members in mayBeDown
+// can be unreachable too, as long as the healthy members are a quorum of the remaining ones.
 func CanRemove(s State, id uint64, mayBeDown ...Member) error {
 	target, found := s.Member(id)
 	if !found {
@@ -39,7 +39,9 @@ func CanRemove(s State, id uint64, mayBeDown ...Member) error {
 
 // Down lists the unreachable voters, without the excepted member and those that never started.
 func Down(s State, except uint64) []Member {
-	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool { return m.ID == except || m.Idle() || s.answers(m) })
+	return slices.DeleteFunc(slices.Clone(s.Members), func(m Member) bool {
+		return m.ID == except || m.Idle() || s.answers(m)
+	})
 }
 
 func (s State) answers(m Member) bool {
@@ -59,8 +61,8 @@ func (s State) without(target Member) Strength {
 	return after
 }
 
-// CanPromote returns an error if it isn't safe to promote a learner. It doesn't know whether the learner has caught up with the
-// leader. etcd checks that itself.
+// CanPromote returns an error if it isn't safe to promote a learner. It doesn't know whether the learner has caught up
+// with the leader. etcd checks that itself.
 func CanPromote(s State, id uint64) error {
 	target, found := s.Member(id)
 	switch {
@@ -84,8 +86,8 @@ func CanPromote(s State, id uint64) error {
 	return errors.Join(reasons...)
 }
 
-// problemsExcept lists the reasons why no member can be added, removed or promoted. It ignores the excepted members, such as the
-// one that the change is about.
+// problemsExcept lists the reasons why no member can be added, removed or promoted. It ignores the excepted members,
+// such as the one that the change is about.
 func (s State) problemsExcept(except ...uint64) []error {
 	var reasons []error
 	for _, m := range s.Members {
@@ -108,13 +110,14 @@ func (s State) problemsExcept(except ...uint64) []error {
 }
 
 func lostQuorum(s Strength) error {
-	return fmt.Errorf("etcd has lost its quorum (healthy voters: %d of %d, needed: %d): run `k0s start` on the controllers that "+
-		"are down, or, if they're lost for good, run `kubectl ha-recover -f FILE`", s.Healthy, s.Voters, Quorum(s.Voters))
+	return fmt.Errorf("etcd has lost its quorum (healthy voters: %d of %d, needed: %d): run `k0s start` on the "+
+		"controllers that are down, or, if they're lost for good, run `kubectl ha-recover -f FILE`", s.Healthy,
+		s.Voters, Quorum(s.Voters))
 }
 
 func wouldLoseQuorum(after Strength) error {
-	return fmt.Errorf("etcd would lose its quorum (healthy voters: %d of %d, needed: %d): bring the unhealthy members back first",
-		after.Healthy, after.Voters, Quorum(after.Voters))
+	return fmt.Errorf("etcd would lose its quorum (healthy voters: %d of %d, needed: %d): bring the unhealthy "+
+		"members back first", after.Healthy, after.Voters, Quorum(after.Voters))
 }
 
 // alarmErrors returns an error for each active alarm, except those of the given types.
@@ -132,8 +135,8 @@ func alarmError(alarm string) error {
 	return fmt.Errorf("etcd alarm %s: run `kubectl etcd-members`, which says how to fix it", alarm)
 }
 
-// CanMoveLeader returns an error if a member can't become the leader. Other members may be down, because that's when moving the
-// leadership matters most.
+// CanMoveLeader returns an error if a member can't become the leader. Other members may be down, because that's when
+// moving the leadership matters most.
 func CanMoveLeader(s State, to uint64) error {
 	target, found := s.Member(to)
 	leader := s.Leader()
@@ -149,8 +152,8 @@ func CanMoveLeader(s State, to uint64) error {
 		reasons = append(reasons, s.Problem(target))
 	}
 	if _, answers := s.Views[leader]; !answers {
-		reasons = append(reasons, errors.New("the leader is unreachable, and only it can transfer the leadership: wait until etcd "+
-			"has elected a new one, and try again"))
+		reasons = append(reasons, errors.New("the leader is unreachable, and only it can transfer the leadership: "+
+			"wait until etcd has elected a new one, and try again"))
 	}
 	if now := s.Strength(); now.MayFail() < 0 {
 		reasons = append(reasons, lostQuorum(now))
@@ -168,9 +171,9 @@ func Successor(s State, except ...uint64) (Member, bool) {
 	})
 }
 
-// SnapshotSource returns the voter to take a snapshot from: the most up-to-date one, and preferably not the leader. It needs no
-// quorum, because a snapshot matters most after the quorum is lost. But if there is one, the voter has to be part of it: a
-// member from before a restore can have a higher index.
+// SnapshotSource returns the voter to take a snapshot from: the most up-to-date one, and preferably not the leader. It
+// needs no quorum, because a snapshot matters most after the quorum is lost. But if there is one, the voter has to be
+// part of it: a member from before a restore can have a higher index.
 func SnapshotSource(s State) (Member, error) {
 	eligible := func(m Member) bool {
 		view, answered := s.Views[m.ID]
@@ -216,8 +219,8 @@ func (s State) best(eligible func(Member) bool) (Member, bool) {
 	}), true
 }
 
-// CanDefragment returns an error if it isn't safe to defragment, which blocks one member after another for a while. It allows the
-// alarm NOSPACE, because defragmenting frees space.
+// CanDefragment returns an error if it isn't safe to defragment, which blocks one member after another for a while. It
+// allows the alarm NOSPACE, because defragmenting frees space.
 func CanDefragment(s State) error {
 	var reasons []error
 	for _, m := range s.Members {
@@ -265,8 +268,8 @@ func CanDisarm(s State) error {
 		case !answers:
 			reasons = append(reasons, s.Problem(m))
 		case a.Type == NoSpace && status.DBQuota > 0 && status.DBSize >= status.DBQuota:
-			reasons = append(reasons, fmt.Errorf("the database of %s is still full (%d of %d bytes): delete objects that you don't "+
-				"need, and run `kubectl etcd-members defrag`", m, status.DBSize, status.DBQuota))
+			reasons = append(reasons, fmt.Errorf("the database of %s is still full (%d of %d bytes): delete objects "+
+				"that you don't need, and run `kubectl etcd-members defrag`", m, status.DBSize, status.DBQuota))
 		}
 	}
 	if now := s.Strength(); now.MayFail() < 0 {

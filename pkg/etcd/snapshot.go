@@ -16,7 +16,8 @@ type Snapshot struct {
 	SHA256 []byte // checksum of the database, from the end of the snapshot
 }
 
-// Snapshot streams a snapshot of the member's database to out, and verifies it. If there's an error, discard what was written to out.
+// Snapshot streams a snapshot of the member's database to out, and verifies it. If there's an error, discard what was
+// written to out.
 func (c *Client) Snapshot(ctx context.Context, out io.Writer) (Snapshot, error) {
 	var taken Snapshot
 	err := c.dial.whileAlive(ctx, func(ctx context.Context) error {
@@ -34,8 +35,8 @@ func (c *Client) Snapshot(ctx context.Context, out io.Writer) (Snapshot, error) 
 	return taken, nil
 }
 
-// ReadSnapshot reads a snapshot and verifies it. A snapshot is the database, followed by its SHA-256 checksum. `etcdutl snapshot
-// restore` reads this format.
+// ReadSnapshot reads a snapshot and verifies it. A snapshot is the database, followed by its SHA-256 checksum. `etcdutl
+// snapshot restore` reads this format.
 func ReadSnapshot(from io.Reader) (Snapshot, error) {
 	check := newTrailerCheck()
 	size, err := io.Copy(check, from)
@@ -63,8 +64,8 @@ func (t *trailerCheck) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// verify compares the checksums. The size of a database is a multiple of 512 bytes. So if there's no remainder, the checksum is
-// missing. etcdutl checks the same.
+// verify compares the checksums. The size of a database is a multiple of 512 bytes. So if there's no remainder, the
+// checksum is missing. etcdutl checks the same.
 func (t *trailerCheck) verify(size int64) ([]byte, error) {
 	if size%512 != sha256.Size {
 		return nil, fmt.Errorf("it ended after %d bytes, without a checksum", size)

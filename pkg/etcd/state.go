@@ -66,8 +66,8 @@ func (s State) Leader() uint64 {
 	return leader
 }
 
-// Lag returns how many committed log entries the member hasn't applied yet. The leader and the member don't respond at the same
-// moment. So in a busy cluster, a lag of a few entries is normal.
+// Lag returns how many committed log entries the member hasn't applied yet. The leader and the member don't respond at
+// the same moment. So in a busy cluster, a lag of a few entries is normal.
 func (s State) Lag(id uint64) (entries uint64, known bool) {
 	leader, answered := s.Views[s.Leader()]
 	view, own := s.Views[id]
@@ -116,8 +116,8 @@ func (s State) Problem(m Member) error {
 // Healthy reports whether the member is reachable, has a leader and reports no errors.
 func (s State) Healthy(m Member) bool { return s.Problem(m) == nil }
 
-// HasQuorum reports whether a member has just served a linearizable read, which proves that etcd has a quorum. Members can be
-// unreachable from here, but not for each other.
+// HasQuorum reports whether a member has just served a linearizable read, which proves that etcd has a quorum. Members
+// can be unreachable from here, but not for each other.
 func (s State) HasQuorum() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(s.Views)), View.HasQuorum)
 }

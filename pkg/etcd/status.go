@@ -41,8 +41,8 @@ const (
 
 func (a Alarm) String() string { return fmt.Sprintf("%s on %x", a.Type, a.Member) }
 
-// Status gets the member's status. It needs no quorum. It uses the open connection, while Status of etcd's own client would open
-// a new one.
+// Status gets the member's status. It needs no quorum. It uses the open connection, while Status of etcd's own client
+// would open a new one.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	response, err := etcdserverpb.NewMaintenanceClient(c.api.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
 	if err != nil {

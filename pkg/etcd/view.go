@@ -54,16 +54,18 @@ func (c *Client) View(ctx context.Context) (View, error) {
 	return view, asking.Wait()
 }
 
-// SameHistory reports whether the indexes of two voters can be compared. A restore starts a new log, and after a recovery,
-// the removed members can continue the old one.
+// SameHistory reports whether the indexes of two voters can be compared. A restore starts a new log, and after a
+// recovery, the removed members can continue the old one.
 func SameHistory(a, b View) bool {
-	return a.Status.Cluster == b.Status.Cluster && Member{ID: a.Status.ID}.In(b.Members) && Member{ID: b.Status.ID}.In(a.Members)
+	return a.Status.Cluster == b.Status.Cluster && Member{ID: a.Status.ID}.In(b.Members) &&
+		Member{ID: b.Status.ID}.In(a.Members)
 }
 
 // HistoryError means that two members, by name, don't have the same history.
 type HistoryError struct{ A, B string }
 
 func (e *HistoryError) Error() string {
-	return fmt.Sprintf("%s and %s aren't members of the same etcd cluster, so it isn't clear which data is the most recent: one "+
-		"of them is left from before a removal, recovery or restore. Power it off, and remove it from the cluster file", e.A, e.B)
+	return fmt.Sprintf("%s and %s aren't members of the same etcd cluster, so it isn't clear which data is the most "+
+		"recent: one of them is left from before a removal, recovery or restore. Power it off, and remove it from "+
+		"the cluster file", e.A, e.B)
 }

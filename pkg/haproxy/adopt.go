@@ -14,13 +14,13 @@ type Cluster struct {
 	Ports Ports
 	// Addresses are the host's addresses that clients connect to.
 	Addresses []netip.Addr
-	// Controllers are the servers (see Current.UserServers) that are controllers of this cluster. Unrelated are others that respond.
-	// Servers that are in neither list don't respond.
+	// Controllers are the servers (see Current.UserServers) that are controllers of this cluster. Unrelated are others
+	// that respond. Servers that are in neither list don't respond.
 	Controllers, Unrelated []string
 }
 
-// Adoption describes a load balancer that someone configured by hand, for example with k0s's HAProxy guide. It contains the
-// sections that only serve this control plane, which the managed block can replace.
+// Adoption describes a load balancer that someone configured by hand, for example with k0s's HAProxy guide. It contains
+// the sections that only serve this control plane, which the managed block can replace.
 type Adoption struct {
 	// Sections are replaced, in the order of the file. The block takes the place of the first.
 	Sections []AdoptedSection
@@ -39,8 +39,8 @@ type Adoption struct {
 // AdoptedSection is a section that the block replaces.
 type AdoptedSection struct {
 	Keyword, Name string
-	// FirstLine and LastLine are the lines to replace, counted from 1: from the keyword to the last directive, including comments
-	// in between. Comments before and after the section stay.
+	// FirstLine and LastLine are the lines to replace, counted from 1: from the keyword to the last directive,
+	// including comments in between. Comments before and after the section stay.
 	FirstLine, LastLine int
 }
 
@@ -73,9 +73,9 @@ func (e *RefusedError) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Adopt finds the sections that serve the control plane, and leaves those of other clusters alone. If there's nothing to replace,
-// Adoption.Found returns false. The error is a RefusedError if replacing the sections would change anything else that HAProxy does, or
-// if another section needs the same address and port.
+// Adopt finds the sections that serve the control plane, and leaves those of other clusters alone. If there's nothing
+// to replace, Adoption.Found returns false. The error is a RefusedError if replacing the sections would change anything
+// else that HAProxy does, or if another section needs the same address and port.
 func Adopt(cur *Current, cluster Cluster) (*Adoption, error) {
 	sections, err := readUserSections(cur.Config, cur.Others)
 	if err != nil {
@@ -115,7 +115,8 @@ func (a *Adoption) offset() int {
 	return place(a.cfg, len(a.cfg))
 }
 
-// Fit adapts a spec to the configuration without the sections (see Spec.FitTo). If Bind isn't set, it becomes Adoption.Bind.
+// Fit adapts a spec to the configuration without the sections (see Spec.FitTo). If Bind isn't set, it becomes
+// Adoption.Bind.
 func (a *Adoption) Fit(spec Spec) Spec {
 	if !spec.Bind.IsValid() {
 		spec.Bind = a.Bind
@@ -128,8 +129,8 @@ func (a *Adoption) Conflicts(spec Spec) []Conflict {
 	return a.others.conflicts(a.offset(), spec, sameSocket)
 }
 
-// Replace returns the configuration with the block in place of the sections. Nothing else changes, except that a missing newline at
-// the end is added.
+// Replace returns the configuration with the block in place of the sections. Nothing else changes, except that a
+// missing newline at the end is added.
 func (a *Adoption) Replace(block []byte) ([]byte, error) {
 	if !a.Found() {
 		return ReplaceBlock(a.cfg, block)

@@ -8,8 +8,9 @@ import (
 	"strings"
 )
 
-// checkDirective classifies a directive of a section that's going to be replaced. Either the block has an equivalent, or the
-// setting is lost. If the directive decides where connections go or who can connect, the section can't be replaced.
+// checkDirective classifies a directive of a section that's going to be replaced. Either the block has an equivalent,
+// or the setting is lost. If the directive decides where connections go or who can connect, the section can't be
+// replaced.
 func (a *adopter) checkDirective(s *section, l line) {
 	words := l.directive()
 	negated := len(words) < len(l.words)
@@ -39,20 +40,20 @@ func (a *adopter) checkDirective(s *section, l line) {
 		if negated || l.word(1) != "global" {
 			a.addLost(l, "%s", strings.Join(l.words, " "))
 		}
-	case "acl", "timeout", "maxconn", "fullconn", "backlog", "rate-limit", "id", "guid", "hash-type", "hash-balance-factor",
-		"stick-table", "stick", "log-format", "log-format-sd", "error-log-format", "log-tag", "unique-id-format",
-		"unique-id-header", "email-alert", "errorfile", "errorfiles", "errorloc", "errorloc302", "errorloc303",
-		"http-error", "retry-on", "max-keep-alive-queue", "http-reuse", "compression", "declare", "clitcpka-cnt",
-		"clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl":
+	case "acl", "timeout", "maxconn", "fullconn", "backlog", "rate-limit", "id", "guid", "hash-type",
+		"hash-balance-factor", "stick-table", "stick", "log-format", "log-format-sd", "error-log-format", "log-tag",
+		"unique-id-format", "unique-id-header", "email-alert", "errorfile", "errorfiles", "errorloc", "errorloc302",
+		"errorloc303", "http-error", "retry-on", "max-keep-alive-queue", "http-reuse", "compression", "declare",
+		"clitcpka-cnt", "clitcpka-idle", "clitcpka-intvl", "srvtcpka-cnt", "srvtcpka-idle", "srvtcpka-intvl":
 		a.addLost(l, "%s", strings.Join(l.words, " "))
 	case "use_backend", "use-server":
-		a.refuse(s, l, "use a separate section for this cluster, without conditions", "%s routes connections by a condition: %s", s,
-			describe(l))
+		a.refuse(s, l, "use a separate section for this cluster, without conditions",
+			"%s routes connections by a condition: %s", s, describe(l))
 	case "disabled":
 		a.refuse(s, l, "delete the section, or remove this line", "%s is disabled", s)
 	default:
-		a.refuse(s, l, "remove it, or move the section to another port", "%s has a directive that kubectl-ha doesn't support: %s",
-			s, describe(l))
+		a.refuse(s, l, "remove it, or move the section to another port",
+			"%s has a directive that kubectl-ha doesn't support: %s", s, describe(l))
 	}
 }
 
@@ -67,14 +68,15 @@ func (a *adopter) checkOption(s *section, l line, option string) {
 	}
 }
 
-// checkServer checks a server line of a section that's going to be replaced. The server's address is the word with that index.
+// checkServer checks a server line of a section that's going to be replaced. The server's address is the word with that
+// index.
 func (a *adopter) checkServer(s *section, l line, index int) {
 	for _, port := range a.taken[s] {
 		server := serverAddress(l.word(index), port)
 		_, text, _ := net.SplitHostPort(server)
 		if text != strconv.Itoa(port) {
-			a.refuse(s, l, fmt.Sprintf("use port %d for both", port), "server %s receives connections for port %d on port %s", l.word(1),
-				port, text)
+			a.refuse(s, l, fmt.Sprintf("use port %d for both", port),
+				"server %s receives connections for port %d on port %s", l.word(1), port, text)
 		} else if !slices.Contains(a.cluster.Controllers, server) {
 			a.addLost(l, "server %s, which isn't a controller of this cluster and doesn't respond", server)
 		}

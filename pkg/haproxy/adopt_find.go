@@ -90,7 +90,8 @@ func (u userSections) backends(s *section, directive string) []*section {
 	return found
 }
 
-// serverAddress returns a server's address as HOST:PORT. Without a port, HAProxy connects to the one that the client used.
+// serverAddress returns a server's address as HOST:PORT. Without a port, HAProxy connects to the one that the client
+// used.
 func serverAddress(text string, port int) string {
 	host := trimFamily(text)
 	if address, ok := parseServerAddress(text); ok {
@@ -122,14 +123,16 @@ func (c *Current) UserServers(ports Ports) ([]string, error) {
 }
 
 func (a *adopter) refuse(s *section, l line, remedy, reason string, args ...any) {
-	a.refusals = append(a.refusals, Refusal{File: s.file, Line: l.number, Reason: fmt.Sprintf(reason, args...), Remedy: remedy})
+	a.refusals = append(a.refusals, Refusal{File: s.file, Line: l.number, Reason: fmt.Sprintf(reason, args...),
+		Remedy: remedy})
 }
 
 func (a *adopter) addLost(l line, format string, args ...any) {
 	a.lost = append(a.lost, Lost{Line: l.number, Text: fmt.Sprintf(format, args...)})
 }
 
-// belongs says whether a section forwards to controllers of this cluster. It refuses if the section also forwards to others.
+// belongs says whether a section forwards to controllers of this cluster. It refuses if the section also forwards to
+// others.
 func (a *adopter) belongs(f *frontend) bool {
 	serves := func(server string) bool {
 		return slices.Contains(a.cluster.Controllers, server) && slices.ContainsFunc(f.ports, func(port int) bool {
@@ -141,8 +144,8 @@ func (a *adopter) belongs(f *frontend) bool {
 	}
 	for _, server := range f.servers {
 		if slices.Contains(a.cluster.Unrelated, server) {
-			a.refuse(f.section, f.lines[0], "use a separate section for this cluster, or delete the server", "%s also forwards to %s, "+
-				"which isn't a controller of this cluster", f, server)
+			a.refuse(f.section, f.lines[0], "use a separate section for this cluster, or delete the server",
+				"%s also forwards to %s, which isn't a controller of this cluster", f, server)
 			break
 		}
 	}
@@ -194,8 +197,8 @@ func (a *adopter) checkBinds(f *frontend) []netip.Addr {
 	return addresses
 }
 
-// chooseBind chooses the address that the block listens on. Clients, workers and controllers have to reach it. So it only keeps a
-// section's address if that's the one where all of them connect.
+// chooseBind chooses the address that the block listens on. Clients, workers and controllers have to reach it. So it
+// only keeps a section's address if that's the one where all of them connect.
 func (a *adopter) chooseBind(binds []netip.Addr) {
 	isOnly := func(address netip.Addr) bool { return slices.Equal(a.cluster.Addresses, []netip.Addr{address}) }
 	switch {
@@ -210,7 +213,8 @@ func (a *adopter) chooseBind(binds []netip.Addr) {
 	for _, f := range a.found {
 		for _, b := range f.binds {
 			if address, ok := bindAddress(b.Address); a.taken[f.section] != nil && !(ok && isWildcard(address)) {
-				a.lost = append(a.lost, Lost{Line: b.Line, Text: fmt.Sprintf("bind %s: kubectl-ha listens on all addresses", b.Address)})
+				a.lost = append(a.lost, Lost{Line: b.Line, Text: fmt.Sprintf("bind %s: kubectl-ha listens on all "+
+					"addresses", b.Address)})
 			}
 		}
 	}
@@ -228,11 +232,13 @@ func (a *adopter) refuseCollisions() {
 				continue
 			}
 			reason := fmt.Sprintf("%s listens on port %d, which the control plane needs", f, f.ports[0])
-			if i := slices.IndexFunc(f.servers, func(s string) bool { return !slices.Contains(a.cluster.Controllers, s) }); i >= 0 {
+			if i := slices.IndexFunc(f.servers, func(s string) bool {
+				return !slices.Contains(a.cluster.Controllers, s)
+			}); i >= 0 {
 				reason += fmt.Sprintf(", and forwards to %s, which isn't a controller of this cluster", f.servers[i])
 			}
-			a.refuse(f.section, line{number: b.Line}, "bind it to an address or port that this cluster doesn't use, or delete it if it isn't "+
-				"needed", "%s", reason)
+			a.refuse(f.section, line{number: b.Line}, "bind it to an address or port that this cluster doesn't use, "+
+				"or delete it if it isn't needed", "%s", reason)
 			break
 		}
 	}
@@ -248,7 +254,8 @@ func (a *adopter) checkBindOptions(s *section, l line) {
 		case "defer-accept", "tfo":
 			a.addLost(l, "bind option %s", word)
 		case "ssl":
-			a.refuse(s, l, "remove ssl and crt", "%s terminates TLS, but clients need a TLS connection to the API server itself", s)
+			a.refuse(s, l, "remove ssl and crt", "%s terminates TLS, but clients need a TLS connection to the API "+
+				"server itself", s)
 			return
 		default:
 			a.refuse(s, l, "remove it, or move the section to another port", "%s has the bind option %s, which kubectl-ha "+
@@ -315,8 +322,8 @@ func (a *adopter) checkTools(cfg []byte) {
 		}
 	}
 	if inside != nil && outside != nil {
-		a.refuse(inside, inside.lines[0], "remove the task from that tool, then delete its markers here", "%s is between the markers of "+
-			"another tool, such as Ansible, but %s isn't", inside, outside)
+		a.refuse(inside, inside.lines[0], "remove the task from that tool, then delete its markers here",
+			"%s is between the markers of another tool, such as Ansible, but %s isn't", inside, outside)
 	}
 }
 

@@ -15,18 +15,19 @@ import (
 type ChangedError struct{ Path string }
 
 func (e *ChangedError) Error() string {
-	return fmt.Sprintf("%s was changed by someone else in the meantime, so it wasn't updated: run the command again", e.Path)
+	return fmt.Sprintf("%s was changed by someone else in the meantime, so it wasn't updated: run the command again",
+		e.Path)
 }
 
 // applyAttempts is how often Apply starts over because HAProxy was restarted in the meantime.
 const applyAttempts = 3
 
-// Apply locks HAProxy, executes the plan, and checks the result. Before it starts, it reads the running process again and updates
-// the plan. It does the same whenever HAProxy turns out to have been restarted. If the file has changed since the plan was made,
-// the error is a ChangedError.
+// Apply locks HAProxy, executes the plan, and checks the result. Before it starts, it reads the running process again
+// and updates the plan. It does the same whenever HAProxy turns out to have been restarted. If the file has changed
+// since the plan was made, the error is a ChangedError.
 //
-// Servers that fail their health check receive no traffic. Apply still makes all other changes that don't depend on them, then
-// returns a NotCheckedError for each.
+// Servers that fail their health check receive no traffic. Apply still makes all other changes that don't depend on
+// them, then returns a NotCheckedError for each.
 func (b *Balancer) Apply(ctx context.Context, plan *Plan) error {
 	if plan.Empty() {
 		return nil
@@ -76,8 +77,8 @@ func (b *Balancer) Apply(ctx context.Context, plan *Plan) error {
 	})
 }
 
-// awaitRestart waits until a restarting HAProxy responds again. On a timeout it returns nil, because Current then reports the
-// cause.
+// awaitRestart waits until a restarting HAProxy responds again. On a timeout it returns nil, because Current then
+// reports the cause.
 func (b *Balancer) awaitRestart(ctx context.Context) error {
 	err := b.poll(ctx, time.Now().Add(b.options.ReloadTimeout), func() (bool, error) {
 		_, err := b.runtime(ctx)
@@ -170,8 +171,8 @@ func (r *run) do(ctx context.Context, a Action) error {
 	return fmt.Errorf("unknown action %q", a.Kind)
 }
 
-// write writes the action's server lines to the file. Servers that failed their health check keep the state that they have in the
-// file. New ones are disabled.
+// write writes the action's server lines to the file. Servers that failed their health check keep the state that they
+// have in the file. New ones are disabled.
 func (r *run) write(ctx context.Context, a Action) error {
 	slots := slices.Clone(a.Slots)
 	for i, slot := range slots {

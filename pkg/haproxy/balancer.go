@@ -9,10 +9,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Locks on an HAProxy host. Only root can access their folder, because anyone who can open a lock file can hold its lock.
+// Locks on an HAProxy host. Only root can access their folder, because anyone who can open a lock file can hold its
+// lock.
 const (
-	// OperationLock is held by a command for as long as it changes the control plane. The syncer's helper only checks it, and
-	// changes nothing while a command holds it. Since the helper never holds this lock, it can't block a command.
+	// OperationLock is held by a command for as long as it changes the control plane. The syncer's helper only checks
+	// it, and changes nothing while a command holds it. Since the helper never holds this lock, it can't block a
+	// command.
 	OperationLock = "/run/kubectl-ha/operation.lock"
 	// ChangeLock is held during each change of HAProxy.
 	ChangeLock = "/run/kubectl-ha/haproxy.lock"
@@ -59,16 +61,16 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Balancer reads and changes one HAProxy. It isn't safe for concurrent use. Several Balancers can change the same HAProxy,
-// because each one takes the lock on its host.
+// Balancer reads and changes one HAProxy. It isn't safe for concurrent use. Several Balancers can change the same
+// HAProxy, because each one takes the lock on its host.
 type Balancer struct {
 	machine Conn
 	service Service
 	spec    Spec
 	options Options
 	socket  *runtimeSocket
-	// config is the path of the file after resolving symbolic links, and others are the other files that HAProxy reads. config is
-	// empty until it's needed.
+	// config is the path of the file after resolving symbolic links, and others are the other files that HAProxy reads.
+	// config is empty until it's needed.
 	config string
 	others Others
 	// arguments are HAProxy's other arguments.

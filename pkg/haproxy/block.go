@@ -30,9 +30,9 @@ type marker struct {
 	line, start, after int
 }
 
-// FindBlock finds the managed block in a configuration. The file must have one BEGIN marker followed by one END marker with the
-// same name, or none at all. If directives follow the block without a section of their own, that's an error, because HAProxy
-// would add them to the block's last section.
+// FindBlock finds the managed block in a configuration. The file must have one BEGIN marker followed by one END marker
+// with the same name, or none at all. If directives follow the block without a section of their own, that's an error,
+// because HAProxy would add them to the block's last section.
 func FindBlock(cfg []byte) (Block, bool, error) {
 	markers := findMarkers(cfg)
 	if len(markers) == 0 {
@@ -99,10 +99,10 @@ func strayDirective(cfg []byte, offset int) (line, bool) {
 	return line{}, false
 }
 
-// ReplaceBlock replaces the block in cfg with the given one, which Render created. If cfg has no block, it's added at the end, or
-// above defaults that would break it.
-// Every byte outside the block stays the same, except that a missing newline at the end of the file is added, because HAProxy
-// rejects such a file. If the file has CRLF line endings, the block gets them too. A block with another name is never replaced.
+// ReplaceBlock replaces the block in cfg with the given one, which Render created. If cfg has no block, it's added at
+// the end, or above defaults that would break it. Every byte outside the block stays the same, except that a missing
+// newline at the end of the file is added, because HAProxy rejects such a file. If the file has CRLF line endings, the
+// block gets them too. A block with another name is never replaced.
 func ReplaceBlock(cfg, block []byte) ([]byte, error) {
 	fresh, found, err := FindBlock(block)
 	if err != nil {
@@ -121,8 +121,9 @@ func ReplaceBlock(cfg, block []byte) ([]byte, error) {
 		return joinBlock(cfg[:offset], block, cfg[offset:], usesCRLF(cfg)), nil
 	}
 	if old.Name != fresh.Name {
-		return nil, fmt.Errorf("line %d: the kubectl-ha block belongs to the load balancer %q, not %q: rename the LoadBalancer to %q, "+
-			"or delete lines %d to %d", old.FirstLine, old.Name, fresh.Name, old.Name, old.FirstLine, old.LastLine)
+		return nil, fmt.Errorf("line %d: the kubectl-ha block belongs to the load balancer %q, not %q: rename the "+
+			"LoadBalancer to %q, or delete lines %d to %d", old.FirstLine, old.Name, fresh.Name, old.Name,
+			old.FirstLine, old.LastLine)
 	}
 	around := slices.Concat(cfg[:old.Start], cfg[old.End:])
 	if !bytes.Contains(around, []byte("\n")) {

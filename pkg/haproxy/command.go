@@ -13,16 +13,17 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// command is the part of HAProxy's command line that decides what it reads. HAProxy runs with these arguments after its next start.
+// command is the part of HAProxy's command line that decides what it reads. HAProxy runs with these arguments after its
+// next start.
 type command struct {
 	// paths are files and folders. HAProxy reads all files in a folder that end in .cfg.
 	paths   []string
 	options []string
 }
 
-// locate finds the configuration file, and reads the others that HAProxy also reads. It resolves symbolic links, so that a change
-// doesn't replace the user's link by a file. A Balancer does this once, because it takes as long as everything else in a request of
-// the syncer.
+// locate finds the configuration file, and reads the others that HAProxy also reads. It resolves symbolic links, so
+// that a change doesn't replace the user's link by a file. A Balancer does this once, because it takes as long as
+// everything else in a request of the syncer.
 func (b *Balancer) locate(ctx context.Context) error {
 	if b.config != "" {
 		return nil
@@ -131,8 +132,8 @@ func parseCommand(arguments []string) command {
 	return c
 }
 
-// readScript returns a script that prints the files that HAProxy reads, each after a line with its size and path. For the file with
-// the managed block, it only prints "config".
+// readScript returns a script that prints the files that HAProxy reads, each after a line with its size and path. For
+// the file with the managed block, it only prints "config".
 func readScript(config string, paths []string) shell.Command {
 	return shell.Script(`for path; do
 	if [ -d "$path" ]; then

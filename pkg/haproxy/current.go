@@ -44,8 +44,8 @@ func (b *Balancer) Current(ctx context.Context) (*Current, error) {
 	return b.read(ctx, b.config, b.others)
 }
 
-// Status is a faster Current for reports. It doesn't resolve symbolic links or ask systemd for HAProxy's other files, so don't make
-// a plan from its result.
+// Status is a faster Current for reports. It doesn't resolve symbolic links or ask systemd for HAProxy's other files,
+// so don't make a plan from its result.
 func (b *Balancer) Status(ctx context.Context) (*Current, error) {
 	return b.read(ctx, b.spec.ConfigPath, Others{})
 }
@@ -106,8 +106,8 @@ func (c *Current) parse(spec Spec) error {
 	return nil
 }
 
-// Loaded says whether the running process has as many server lines as the file. It doesn't compare addresses, because they can
-// differ while controllers are added or removed.
+// Loaded says whether the running process has as many server lines as the file. It doesn't compare addresses, because
+// they can differ while controllers are added or removed.
 func (c *Current) Loaded() bool {
 	if c.Runtime == nil || !c.HasBlock || c.Unconfirmed {
 		return false
@@ -138,8 +138,8 @@ func (r *Runtime) servers(spec Spec, server BackendServer) []ServerState {
 	return servers
 }
 
-// NotUp returns a line for each active server that's down, not checked yet or missing in one of the backends. states are the servers
-// of the running process.
+// NotUp returns a line for each active server that's down, not checked yet or missing in one of the backends. states
+// are the servers of the running process.
 func NotUp(backends []string, states []ServerState, servers []BackendServer) []string {
 	var lines []string
 	for _, server := range servers {
@@ -147,12 +147,15 @@ func NotUp(backends []string, states []ServerState, servers []BackendServer) []s
 			continue
 		}
 		for _, backend := range backends {
-			i := slices.IndexFunc(states, func(s ServerState) bool { return s.Backend == backend && s.Address == server.Address })
+			i := slices.IndexFunc(states, func(s ServerState) bool {
+				return s.Backend == backend && s.Address == server.Address
+			})
 			switch {
 			case i < 0:
 				lines = append(lines, fmt.Sprintf("%s isn't in %s", serverLabel(server), backend))
 			case !states[i].Up() || !states[i].Checked():
-				lines = append(lines, fmt.Sprintf("%s is %s in %s (%s)", serverLabel(server), states[i].Status, backend, states[i].CheckText))
+				lines = append(lines, fmt.Sprintf("%s is %s in %s (%s)", serverLabel(server), states[i].Status, backend,
+					states[i].CheckText))
 			}
 		}
 	}

@@ -10,8 +10,9 @@ import (
 	"github.com/pmezard/go-difflib/difflib"
 )
 
-// Diff returns a unified diff of a file without colors, or an empty string if nothing changes. Unprintable characters are written
-// as \xNN, so that they can't affect the terminal. If both versions have CRLF line endings, the carriage returns are left out.
+// Diff returns a unified diff of a file without colors, or an empty string if nothing changes. Unprintable characters
+// are written as \xNN, so that they can't affect the terminal. If both versions have CRLF line endings, the carriage
+// returns are left out.
 func Diff(path string, before, after []byte) string {
 	if bytes.Equal(before, after) {
 		return ""

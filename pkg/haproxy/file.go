@@ -59,12 +59,13 @@ func (e *ReloadError) Error() string {
 
 func (e *ReloadError) Unwrap() error { return e.Cause }
 
-// unconfirmedPath is the path of a backup that's kept from before a change until HAProxy was reloaded successfully. None of our
-// file names end in .cfg, because some units load all .cfg files in the folder.
+// unconfirmedPath is the path of a backup that's kept from before a change until HAProxy was reloaded successfully.
+// None of our file names end in .cfg, because some units load all .cfg files in the folder.
 func unconfirmedPath(config string) string { return config + ".kubectl-ha-unconfirmed" }
 
-// Unconfirm makes every plan reload HAProxy until a reload succeeds. Call it before you change a file that the block refers to,
-// such as the client certificate. If the program is then killed, the next plan still makes HAProxy read the new file.
+// Unconfirm makes every plan reload HAProxy until a reload succeeds. Call it before you change a file that the block
+// refers to, such as the client certificate. If the program is then killed, the next plan still makes HAProxy read the
+// new file.
 func (b *Balancer) Unconfirm(ctx context.Context) error {
 	return b.locked(ctx, func() error {
 		cur, err := b.Current(ctx)
@@ -101,8 +102,8 @@ func (b *Balancer) Backup(ctx context.Context) (string, error) {
 	return backup, nil
 }
 
-// Validate checks whether HAProxy would accept content as its configuration file, with the same arguments as its unit. The
-// temporary file is in the same folder, so that relative paths mean the same.
+// Validate checks whether HAProxy would accept content as its configuration file, with the same arguments as its unit.
+// The temporary file is in the same folder, so that relative paths mean the same.
 func (b *Balancer) Validate(ctx context.Context, content []byte) error {
 	if err := b.locate(ctx); err != nil {
 		return err
@@ -116,7 +117,8 @@ func (b *Balancer) Validate(ctx context.Context, content []byte) error {
 	for _, file := range slices.Concat(b.others.Before, []File{{Path: candidate}}, b.others.After) {
 		files = append(files, "-f", file.Path)
 	}
-	// The configuration can use the variables in the unit's environment files. Without systemd, they may also contain arguments.
+	// The configuration can use the variables in the unit's environment files. Without systemd, they may also contain
+	// arguments.
 	script := shell.Format(`PATH=$PATH:/usr/sbin:/sbin:/usr/local/sbin
 set -a
 for f in /etc/default/haproxy /etc/sysconfig/haproxy; do
@@ -139,7 +141,8 @@ printf '%%s\n%%s\n' "$code" "$out"`, b.options.Executable, files, b.arguments, c
 	return &ValidationError{Path: config, Output: fmt.Sprintf("exit status %s: %s", code, alerts(output))}
 }
 
-// Check returns an error if HAProxy would reject the file that a plan writes, or if another program uses one of its ports.
+// Check returns an error if HAProxy would reject the file that a plan writes, or if another program uses one of its
+// ports.
 func (b *Balancer) Check(ctx context.Context, plan *Plan) error {
 	if !plan.Reloads() {
 		return nil
@@ -152,14 +155,15 @@ func (b *Balancer) Check(ctx context.Context, plan *Plan) error {
 	})
 }
 
-// Validated says whether content is the last one that passed Validate. Validation takes longer than everything else that it takes
-// to add or remove a server.
+// Validated says whether content is the last one that passed Validate. Validation takes longer than everything else
+// that it takes to add or remove a server.
 func (b *Balancer) Validated(content []byte) bool { return sha256.Sum256(content) == b.valid }
 
 // alertLabel matches the beginning of an alert: its process and, before HAProxy 2.4, the time.
 var alertLabel = regexp.MustCompile(`^\[ALERT\].*?\(\d+\) : `)
 
-// alerts returns the alerts in HAProxy's output, or all of it if there are none. The same file always results in the same text.
+// alerts returns the alerts in HAProxy's output, or all of it if there are none. The same file always results in the
+// same text.
 func alerts(output string) string {
 	var picked []string
 	for line := range strings.Lines(output) {
@@ -279,8 +283,8 @@ func (r *run) awaitLoaded(ctx context.Context) error {
 	return err
 }
 
-// backupFound backs up the file as it was found, if the one to restore is from before an interrupted run. The user may have
-// edited it since.
+// backupFound backs up the file as it was found, if the one to restore is from before an interrupted run. The user may
+// have edited it since.
 func (r *run) backupFound(ctx context.Context) (kept string, err error) {
 	found := r.plan.cur
 	if !found.Unconfirmed || bytes.Equal(found.Config, r.before) {

@@ -11,7 +11,8 @@ type File struct {
 	Content []byte
 }
 
-// Others are the files that HAProxy reads before and after the one with the managed block. kubectl-ha never changes them.
+// Others are the files that HAProxy reads before and after the one with the managed block. kubectl-ha never changes
+// them.
 type Others struct{ Before, After []File }
 
 // userSections are the sections of all files, except for those in the managed block.
@@ -51,8 +52,8 @@ func (u userSections) above(offset int) []*section {
 	return slices.Concat(u.before, own)
 }
 
-// place returns the offset at which to insert a new block: the given one or, if defaults there would break the block, one above
-// them. The block can't have defaults of its own, because those would also apply to the sections below it.
+// place returns the offset at which to insert a new block: the given one or, if defaults there would break the block,
+// one above them. The block can't have defaults of its own, because those would also apply to the sections below it.
 func place(cfg []byte, offset int) int {
 	sections := parseSections(cfg)
 	wanted := offset

@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// assignSlots assigns the servers to the slots of a block, and frees the slots of all other addresses. A server that has a slot
-// keeps it. The others get free slots, preferably one with their name. The result has at least count slots, or more if the
-// servers need them.
+// assignSlots assigns the servers to the slots of a block, and frees the slots of all other addresses. A server that
+// has a slot keeps it. The others get free slots, preferably one with their name. The result has at least count slots,
+// or more if the servers need them.
 func assignSlots(slots []Slot, servers []BackendServer, count int) []Slot {
 	placed := make([]Slot, 0, len(slots))
 	for i, slot := range slots {
@@ -43,8 +43,8 @@ func assignSlots(slots []Slot, servers []BackendServer, count int) []Slot {
 	return distinct(placed)
 }
 
-// distinct renames free slots whose name a server has taken, for example a host called slot3. HAProxy requires distinct names
-// within a backend.
+// distinct renames free slots whose name a server has taken, for example a host called slot3. HAProxy requires distinct
+// names within a backend.
 func distinct(slots []Slot) []Slot {
 	taken := map[string]bool{}
 	for _, s := range slots {
@@ -64,8 +64,8 @@ func distinct(slots []Slot) []Slot {
 	return slots
 }
 
-// sameMembers says whether two blocks have the same controllers in the same state. It ignores names and order: HAProxy can't
-// rename servers at run time, and a name isn't worth a reload.
+// sameMembers says whether two blocks have the same controllers in the same state. It ignores names and order: HAProxy
+// can't rename servers at run time, and a name isn't worth a reload.
 func sameMembers(a, b []Slot) bool {
 	members := func(slots []Slot) []string {
 		var m []string

@@ -47,9 +47,9 @@ func scanLines(cfg []byte) []line {
 	return lines
 }
 
-// splitWords splits a line like parse_line in HAProxy. Outside quotes, whitespace separates words and # starts a comment. A
-// backslash escapes a character, except in single quotes. A carriage return or NUL always ends the line. HAProxy expands
-// environment variables in double quotes, but splitWords keeps them as they are.
+// splitWords splits a line like parse_line in HAProxy. Outside quotes, whitespace separates words and # starts a
+// comment. A backslash escapes a character, except in single quotes. A carriage return or NUL always ends the line.
+// HAProxy expands environment variables in double quotes, but splitWords keeps them as they are.
 func splitWords(text []byte) (words []string, dynamic bool) {
 	var word []byte
 	inWord, single, double := false, false, false
@@ -91,8 +91,8 @@ func splitWords(text []byte) (words []string, dynamic bool) {
 	return words, dynamic
 }
 
-// unescape returns the byte that the escape sequence at the start of text represents, and the length of the sequence. A backslash
-// before any other character represents itself.
+// unescape returns the byte that the escape sequence at the start of text represents, and the length of the sequence. A
+// backslash before any other character represents itself.
 func unescape(text []byte, double bool) (value byte, length int) {
 	if len(text) < 2 {
 		return '\\', 1

@@ -79,8 +79,8 @@ type Conflict struct {
 
 func (c Conflict) String() string { return position(c.File, c.Line) + ": " + c.Text }
 
-// conflicts lists the conflicts with a spec. Without a block, any other section on its ports is one, because only Adopt can tell whether
-// it's in the way.
+// conflicts lists the conflicts with a spec. Without a block, any other section on its ports is one, because only Adopt
+// can tell whether it's in the way.
 func (c *Current) conflicts(spec Spec) ([]Conflict, error) {
 	sections, err := readUserSections(c.Config, c.Others)
 	if err != nil {
@@ -92,9 +92,10 @@ func (c *Current) conflicts(spec Spec) ([]Conflict, error) {
 	return sections.conflicts(place(c.Config, len(c.Config)), spec, anyAddress), nil
 }
 
-// conflicts lists the user's sections that use a port or a name of the spec's block, and defaults that the block can't override. The
-// block starts at offset. The function taken says whether a section's address conflicts with the block's. If the port of the
-// statistics page is taken, that isn't a conflict, because the block then has no such page (see Spec.FitTo).
+// conflicts lists the user's sections that use a port or a name of the spec's block, and defaults that the block can't
+// override. The block starts at offset. The function taken says whether a section's address conflicts with the block's.
+// If the port of the statistics page is taken, that isn't a conflict, because the block then has no such page (see
+// Spec.FitTo).
 func (u userSections) conflicts(offset int, spec Spec, taken func(bind, other netip.Addr) bool) []Conflict {
 	ports := []int{spec.Ports.KubeAPI, spec.Ports.Konnectivity, spec.Ports.ControllerJoin}
 	// HAProxy 3.3 and later require distinct names across frontends and backends.
@@ -111,11 +112,13 @@ func (u userSections) conflicts(offset int, spec Spec, taken func(bind, other ne
 	var conflicts []Conflict
 	if defaults := lastDefaults(u.above(offset)); defaults != nil {
 		for _, l := range harmful(defaults) {
-			conflicts = append(conflicts, Conflict{defaults.file, l.number, fmt.Sprintf("%s has %s, which would also apply to the "+
-				"control plane: move it to the sections that need it", defaults, describe(l))})
+			conflicts = append(conflicts, Conflict{defaults.file, l.number, fmt.Sprintf("%s has %s, which would also "+
+				"apply to the control plane: move it to the sections that need it", defaults, describe(l))})
 		}
 	}
-	if slices.ContainsFunc(u.all(), func(s *section) bool { return s.keyword == "global" && len(s.all("noreuseport")) > 0 }) {
+	if slices.ContainsFunc(u.all(), func(s *section) bool {
+		return s.keyword == "global" && len(s.all("noreuseport")) > 0
+	}) {
 		taken = func(a, b netip.Addr) bool { return a == b || isWildcard(a) || isWildcard(b) }
 	}
 	for _, s := range u.all() {
@@ -139,8 +142,9 @@ func (u userSections) conflicts(offset int, spec Spec, taken func(bind, other ne
 // anyAddress makes every other section on the same port a conflict.
 func anyAddress(netip.Addr, netip.Addr) bool { return true }
 
-// sameSocket says whether two sections would listen on the same socket. HAProxy accepts that, but then each connection goes to a random
-// one of them. If one section listens on all addresses and another on a single one, each gets its own connections.
+// sameSocket says whether two sections would listen on the same socket. HAProxy accepts that, but then each connection
+// goes to a random one of them. If one section listens on all addresses and another on a single one, each gets its own
+// connections.
 func sameSocket(a, b netip.Addr) bool { return a == b || isWildcard(a) && isWildcard(b) }
 
 func isWildcard(address netip.Addr) bool { return !address.IsValid() || address.IsUnspecified() }
@@ -154,9 +158,9 @@ func lastDefaults(sections []*section) *section {
 	return nil
 }
 
-// harmful lists defaults that would disable our servers, break their connections or make HAProxy reject the block. A section can't
-// override them. For example, any remaining PROXY protocol option still makes HAProxy send the PROXY header, and HAProxy doesn't
-// accept frontends and backends below defaults with rules.
+// harmful lists defaults that would disable our servers, break their connections or make HAProxy reject the block. A
+// section can't override them. For example, any remaining PROXY protocol option still makes HAProxy send the PROXY
+// header, and HAProxy doesn't accept frontends and backends below defaults with rules.
 func harmful(defaults *section) []line {
 	options := []string{"disabled", "proxy-v2-options", "send-proxy-v2-ssl", "send-proxy-v2-ssl-cn"}
 	rules := []string{"disabled", "tcp-request", "tcp-response", "http-request", "http-response", "http-after-response"}
@@ -172,9 +176,10 @@ func harmful(defaults *section) []line {
 	return lines
 }
 
-// FitTo adapts a spec to the user's part of the configuration. The block gets no statistics page if another section already uses
-// that port. It gets no log format if the configuration has no log target, because HAProxy would print a warning. If Bind isn't set,
-// an existing block keeps its address. For a file with sections to replace, use Adoption.Fit.
+// FitTo adapts a spec to the user's part of the configuration. The block gets no statistics page if another section
+// already uses that port. It gets no log format if the configuration has no log target, because HAProxy would print a
+// warning. If Bind isn't set, an existing block keeps its address. For a file with sections to replace, use
+// Adoption.Fit.
 func (s Spec) FitTo(cfg []byte, others Others) (Spec, error) {
 	block, found, err := FindBlock(cfg)
 	if err != nil {
@@ -233,8 +238,8 @@ func logsSomewhere(sections []*section) bool {
 	return inherited
 }
 
-// bindAddress parses the address of a bind line. The result is the zero Addr for all IPv4 addresses, and :: for all IPv6
-// addresses.
+// bindAddress parses the address of a bind line. The result is the zero Addr for all IPv4 addresses, and :: for all
+// IPv6 addresses.
 func bindAddress(text string) (netip.Addr, bool) {
 	switch text {
 	case "", "*", "0.0.0.0":

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// toolBlock is a part of the file that another tool writes, such as Ansible's blockinfile. When the tool runs again, it replaces
-// everything between its markers.
+// toolBlock is a part of the file that another tool writes, such as Ansible's blockinfile. When the tool runs again, it
+// replaces everything between its markers.
 type toolBlock struct {
 	start, end          int // offsets
 	firstLine, lastLine int
@@ -30,7 +30,8 @@ func toolBlocks(cfg []byte) []toolBlock {
 			delete(begun, text)
 		} else if strings.HasPrefix(strings.TrimSpace(text), "#") && strings.Contains(text, "BEGIN") &&
 			!strings.Contains(text, beginMarker) {
-			begun[strings.Replace(text, "BEGIN", "END", 1)] = toolBlock{start: offset, firstLine: number, marker: strings.TrimSpace(text)}
+			begun[strings.Replace(text, "BEGIN", "END", 1)] = toolBlock{start: offset, firstLine: number,
+				marker: strings.TrimSpace(text)}
 		}
 		offset += len(line)
 	}
@@ -45,9 +46,9 @@ func toolWarnings(cfg []byte, offset int) []string {
 	var warnings []string
 	for _, b := range toolBlocks(cfg) {
 		if b.contains(offset) {
-			warnings = append(warnings, fmt.Sprintf("lines %d to %d are between the markers of another tool, such as Ansible (%q). If it runs "+
-				"again, it restores the old sections, and HAProxy no longer learns about new controllers: remove this task from the tool",
-				b.firstLine, b.lastLine, b.marker))
+			warnings = append(warnings, fmt.Sprintf("lines %d to %d are between the markers of another tool, such as "+
+				"Ansible (%q). If it runs again, it restores the old sections, and HAProxy no longer learns about "+
+				"new controllers: remove this task from the tool", b.firstLine, b.lastLine, b.marker))
 		}
 	}
 	header := cfg
@@ -55,8 +56,9 @@ func toolWarnings(cfg []byte, offset int) []string {
 		header = cfg[:lines[0].start]
 	}
 	if comment := generated.Find(header); comment != nil {
-		warnings = append(warnings, fmt.Sprintf("it seems that another tool writes this file (%q). If it runs again, it deletes "+
-			"kubectl-ha's block, and clients can't reach the API: exclude the file from that tool", strings.TrimSpace(string(comment))))
+		warnings = append(warnings, fmt.Sprintf("it seems that another tool writes this file (%q). If it runs again, "+
+			"it deletes kubectl-ha's block, and clients can't reach the API: exclude the file from that tool",
+			strings.TrimSpace(string(comment))))
 	}
 	return warnings
 }

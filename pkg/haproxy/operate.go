@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// SetServerState sets the state of a controller's servers in all managed backends of the running HAProxy. The file stays the
-// same. If this would remove the last server of a backend, the error is a LastServerError. A server in maintenance has to pass a
-// health check before it becomes ready, or else the error is a NotCheckedError. If HAProxy has no server with the controller's
-// address, that's only an error for Ready.
+// SetServerState sets the state of a controller's servers in all managed backends of the running HAProxy. The file
+// stays the same. If this would remove the last server of a backend, the error is a LastServerError. A server in
+// maintenance has to pass a health check before it becomes ready, or else the error is a NotCheckedError. If HAProxy
+// has no server with the controller's address, that's only an error for Ready.
 func (b *Balancer) SetServerState(ctx context.Context, server BackendServer, state AdminState) error {
 	return b.locked(ctx, func() error {
 		runtime, err := b.runtime(ctx)
@@ -52,8 +52,9 @@ func (b *Balancer) SetServerState(ctx context.Context, server BackendServer, sta
 	})
 }
 
-// WaitDrained waits until the controller's servers have no connections left, and returns how many remain after the timeout.
-// HTTP/2 clients stay connected until the server disconnects them. Connections of workers from before a reload aren't counted.
+// WaitDrained waits until the controller's servers have no connections left, and returns how many remain after the
+// timeout. HTTP/2 clients stay connected until the server disconnects them. Connections of workers from before a reload
+// aren't counted.
 func (b *Balancer) WaitDrained(ctx context.Context, server BackendServer, timeout time.Duration) (left int, err error) {
 	err = b.poll(ctx, time.Now().Add(timeout), func() (bool, error) {
 		runtime, err := b.runtime(ctx)
@@ -72,8 +73,8 @@ func (b *Balancer) WaitDrained(ctx context.Context, server BackendServer, timeou
 	return left, err
 }
 
-// Settled says whether HAProxy sends the controller's servers no new connections and hasn't done so for the given time, in whole
-// seconds. By then, clients have had time to finish connecting.
+// Settled says whether HAProxy sends the controller's servers no new connections and hasn't done so for the given time,
+// in whole seconds. By then, clients have had time to finish connecting.
 func (b *Balancer) Settled(ctx context.Context, server BackendServer, quiet time.Duration) (bool, error) {
 	runtime, err := b.runtime(ctx)
 	if err != nil {

@@ -20,8 +20,8 @@ type Parsed struct {
 	Spec Spec
 	// Slots are the server lines of the first backend that has any.
 	Slots []Slot
-	// Edits lists the differences between the block and what Render creates from Spec and Slots. Someone edited the block, or
-	// another version wrote it. Writing the block again fixes this.
+	// Edits lists the differences between the block and what Render creates from Spec and Slots. Someone edited the
+	// block, or another version wrote it. Writing the block again fixes this.
 	Edits []Edit
 }
 
@@ -43,8 +43,8 @@ func (e Edit) String() string {
 	return fmt.Sprintf("line %d: %q instead of %q", e.Line, e.Got, e.Want)
 }
 
-// ParseBlock parses a block with its markers. It reads as much as it can, and reports the rest in Parsed.Edits. It only fails if
-// the text isn't a block.
+// ParseBlock parses a block with its markers. It reads as much as it can, and reports the rest in Parsed.Edits. It only
+// fails if the text isn't a block.
 func ParseBlock(block []byte) (Parsed, error) {
 	found, ok, err := FindBlock(block)
 	if err != nil {
@@ -152,8 +152,8 @@ func isSpare(address netip.AddrPort) bool {
 	return address.Addr().String() == SpareHost && address.Port() == SparePort
 }
 
-// parseServerAddress parses the address of a server line, which must be an IP address. The port is 0 if the line has none. In
-// that case, HAProxy connects to the port that the client used.
+// parseServerAddress parses the address of a server line, which must be an IP address. The port is 0 if the line has
+// none. In that case, HAProxy connects to the port that the client used.
 func parseServerAddress(text string) (netip.AddrPort, bool) {
 	text = trimFamily(text)
 	if address, err := ipaddr.Parse(strings.Trim(text, "[]")); err == nil && !ambiguousIPv6(text) {
@@ -174,7 +174,8 @@ func parseServerAddress(text string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(address.Unmap(), uint16(port)), true
 }
 
-// ambiguousIPv6 is true for an IPv6 address without brackets, where HAProxy treats everything after the last colon as the port.
+// ambiguousIPv6 is true for an IPv6 address without brackets, where HAProxy treats everything after the last colon as
+// the port.
 func ambiguousIPv6(text string) bool {
 	return strings.Count(text, ":") > 1 && !strings.HasPrefix(text, "[")
 }

@@ -12,11 +12,11 @@ import (
 
 // Desired is the desired state of one HAProxy.
 type Desired struct {
-	// Servers are all controllers that should have a server line. Only active ones receive traffic. Controllers that aren't in
-	// the list are removed.
+	// Servers are all controllers that should have a server line. Only active ones receive traffic. Controllers that
+	// aren't in the list are removed.
 	Servers []BackendServer
-	// Adoption makes the managed block replace the user's own sections for the control plane. If it's nil, no other section may use
-	// their ports, unless there's a block already.
+	// Adoption makes the managed block replace the user's own sections for the control plane. If it's nil, no other
+	// section may use their ports, unless there's a block already.
 	Adoption *Adoption
 }
 
@@ -60,8 +60,8 @@ type LastServerError struct {
 }
 
 func (e *LastServerError) Error() string {
-	return fmt.Sprintf("can't remove %s from %s, because it's the last healthy server there: start another controller first",
-		e.Server, e.Backend)
+	return fmt.Sprintf("can't remove %s from %s, because it's the last healthy server there: start another "+
+		"controller first", e.Server, e.Backend)
 }
 
 // ConflictError lists the conflicts between the user's part of the file and the managed block.
@@ -81,11 +81,11 @@ func (e *ConflictError) Error() string {
 
 // MakePlan plans how to get from the current to the desired state. It's a pure function.
 //
-// First come the file and the service. MakePlan writes the file and reloads HAProxy if the block is missing, if its settings
-// differ from the spec, if it replaces the user's sections, if there's no free slot for a new server (then the block grows if
-// necessary), if the process hasn't loaded it, or if the last reload may have failed. The same controllers receive traffic before
-// and after the reload. Others are added and removed afterwards through the runtime API, with health checks. If HAProxy isn't
-// running, it starts with the desired controllers.
+// First come the file and the service. MakePlan writes the file and reloads HAProxy if the block is missing, if its
+// settings differ from the spec, if it replaces the user's sections, if there's no free slot for a new server (then the
+// block grows if necessary), if the process hasn't loaded it, or if the last reload may have failed. The same
+// controllers receive traffic before and after the reload. Others are added and removed afterwards through the runtime
+// API, with health checks. If HAProxy isn't running, it starts with the desired controllers.
 //
 // Then, for each controller and backend (including the fail-open backend):
 //
@@ -103,15 +103,16 @@ func (e *ConflictError) Error() string {
 //	absent     maint     free the slot
 //	absent     absent    -
 //
-// If no server is up in any backend, new ones become ready immediately. They can't take traffic away from a healthy server, and a
-// control plane that hasn't started yet needs its servers in place.
+// If no server is up in any backend, new ones become ready immediately. They can't take traffic away from a healthy
+// server, and a control plane that hasn't started yet needs its servers in place.
 //
-// A controller is identified by address and port, never by the name of its slot. HAProxy can't rename a server at run time, so a
-// controller only takes a slot that has its own name or a neutral one.
+// A controller is identified by address and port, never by the name of its slot. HAProxy can't rename a server at run
+// time, so a controller only takes a slot that has its own name or a neutral one.
 //
-// The order is: make all new servers ready, drain the others, write the file if its content changes, and remove the drained
-// servers. The file comes late because validating it takes longer than everything else. If a run is interrupted at any point,
-// each backend still has a ready server, even after HAProxy restarts, and the next plan finishes the work.
+// The order is: make all new servers ready, drain the others, write the file if its content changes, and remove the
+// drained servers. The file comes late because validating it takes longer than everything else. If a run is interrupted
+// at any point, each backend still has a ready server, even after HAProxy restarts, and the next plan finishes the
+// work.
 func MakePlan(cur *Current, want Desired) (*Plan, error) {
 	spec := cur.Spec
 	switch {
@@ -167,7 +168,8 @@ func (d Desired) validate() error {
 			errs = append(errs, fmt.Errorf("servers %q and %q: both have the address %s", other, s.Name, s.Address))
 		}
 		if !ValidName(s.Name) || names[s.Name] {
-			errs = append(errs, fmt.Errorf("server %q: the name must be unique, and can only have letters, digits and .:-_", s.Name))
+			errs = append(errs, fmt.Errorf("server %q: the name must be unique, and can only have letters, digits "+
+				"and .:-_", s.Name))
 		}
 		addresses[s.Address], names[s.Name] = s.Name, true
 	}
@@ -203,8 +205,9 @@ func (p *planner) load(runtime *Runtime) {
 	}
 }
 
-// refuseLast returns an error if a backend that has a healthy server now would end up without one. New servers don't count as
-// healthy yet. But the plan waits for them before it removes others, and Apply checks again before it removes one.
+// refuseLast returns an error if a backend that has a healthy server now would end up without one. New servers don't
+// count as healthy yet. But the plan waits for them before it removes others, and Apply checks again before it removes
+// one.
 func (p *planner) refuseLast() error {
 	for _, backend := range p.spec.Backends() {
 		var removed BackendServer
@@ -341,9 +344,9 @@ func (p *planner) full() bool {
 	return false
 }
 
-// serversForReload lists the servers to write before a reload: the desired ones and those that currently receive traffic. Only
-// the latter are enabled, so that no unchecked server receives traffic. If no server receives traffic, all that should be active
-// are enabled.
+// serversForReload lists the servers to write before a reload: the desired ones and those that currently receive
+// traffic. Only the latter are enabled, so that no unchecked server receives traffic. If no server receives traffic,
+// all that should be active are enabled.
 func (p *planner) serversForReload() []BackendServer {
 	ready := p.receivingTraffic()
 	servers := slices.Clone(p.want.Servers)
@@ -362,8 +365,8 @@ func (p *planner) serversForReload() []BackendServer {
 	return servers
 }
 
-// receivingTraffic lists the controllers that are ready in every backend that has ready servers. If there are none, it lists
-// those that are ready in any backend.
+// receivingTraffic lists the controllers that are ready in every backend that has ready servers. If there are none, it
+// lists those that are ready in any backend.
 func (p *planner) receivingTraffic() []BackendServer {
 	var all, some []BackendServer
 	counts := map[netip.Addr]int{}
@@ -440,8 +443,8 @@ func (p *planner) addServers() {
 	}
 }
 
-// removal is a server that isn't desired or isn't active. ready has its lines that are ready, serving those that aren't in
-// maintenance, and foreign those whose address belongs to no desired server.
+// removal is a server that isn't desired or isn't active. ready has its lines that are ready, serving those that aren't
+// in maintenance, and foreign those whose address belongs to no desired server.
 type removal struct {
 	server                  BackendServer
 	ready, serving, foreign []Line
@@ -483,8 +486,8 @@ func (p *planner) toRemove() []*removal {
 	return removals
 }
 
-// claims says whether s is the slot of a desired server. If several slots have its address, it's the one that's closest to being
-// ready.
+// claims says whether s is the slot of a desired server. If several slots have its address, it's the one that's closest
+// to being ready.
 func (p *planner) claims(backend Backend, s ServerState) bool {
 	if _, ok := p.want.find(s.Address); !ok || s.Port != backend.Port {
 		return false
@@ -502,7 +505,8 @@ func (p *planner) claims(backend Backend, s ServerState) bool {
 	return true
 }
 
-// slotOf finds the slot of a desired server. If the server has none, it takes a free one. The result is -1 if none is free.
+// slotOf finds the slot of a desired server. If the server has none, it takes a free one. The result is -1 if none is
+// free.
 func (p *planner) slotOf(backend Backend, server BackendServer) (i int, taken bool) {
 	running := p.running[backend.Name]
 	i = slices.IndexFunc(running, func(s ServerState) bool { return s.Address == server.Address && p.claims(backend, s) })
@@ -515,8 +519,8 @@ func (p *planner) slotOf(backend Backend, server BackendServer) (i int, taken bo
 	return i, true
 }
 
-// freeSlot finds a slot in maintenance that no desired server uses. It prefers a slot with the server's own name, then neutral
-// names: first the slot that the server has in the file, then an unused one. The result is -1 if there's none.
+// freeSlot finds a slot in maintenance that no desired server uses. It prefers a slot with the server's own name, then
+// neutral names: first the slot that the server has in the file, then an unused one. The result is -1 if there's none.
 func (p *planner) freeSlot(backend Backend, server BackendServer) int {
 	running := p.running[backend.Name]
 	inFile := slices.IndexFunc(p.slots, func(s Slot) bool { return s.Address == server.Address })

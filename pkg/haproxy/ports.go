@@ -25,8 +25,8 @@ func (e *PortTakenError) Error() string {
 		strings.Join(texts, ", "))
 }
 
-// checkPorts returns an error if another program uses one of the file's new ports. `haproxy -c` doesn't check this. A reload that
-// can't bind a port does harm, because the old worker stops listening on all ports for two seconds.
+// checkPorts returns an error if another program uses one of the file's new ports. `haproxy -c` doesn't check this. A
+// reload that can't bind a port does harm, because the old worker stops listening on all ports for two seconds.
 func (r *run) checkPorts(ctx context.Context, content []byte) error {
 	var own []BoundPort
 	if r.plan.cur.Running {
@@ -81,8 +81,8 @@ func allBinds(cfg []byte) []BoundPort {
 	return bound
 }
 
-// overlaps says whether a bind would fail. As in bindAddress, the zero Addr means all IPv4 addresses. A socket that listens on
-// all IPv6 addresses usually also listens on all IPv4 addresses.
+// overlaps says whether a bind would fail. As in bindAddress, the zero Addr means all IPv4 addresses. A socket that
+// listens on all IPv6 addresses usually also listens on all IPv4 addresses.
 func overlaps(bind, listening netip.Addr) bool {
 	return !bind.IsValid() && (listening.Is4() || listening.IsUnspecified()) ||
 		bind.IsValid() && bind.IsUnspecified() || listening.IsUnspecified() || bind == listening
@@ -104,8 +104,8 @@ func (b *Balancer) listening(ctx context.Context) ([]netip.AddrPort, error) {
 	return all, nil
 }
 
-// parseListening parses /proc/net/tcp and tcp6: "sl local_address rem_address st ...". Addresses are hexadecimal words in the
-// machine's byte order, which is little-endian on every platform that k0s supports.
+// parseListening parses /proc/net/tcp and tcp6: "sl local_address rem_address st ...". Addresses are hexadecimal words
+// in the machine's byte order, which is little-endian on every platform that k0s supports.
 func parseListening(table string) []netip.AddrPort {
 	const listen = "0A"
 	var all []netip.AddrPort

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// secrets matches everything that could be secret in a configuration, and the keyword before it: passwords of the statistics page
-// and of user lists, the secret of a QUIC cluster, HTTP headers for authentication, the Redis password in a check, and
-// environment variables (see HAProxy's configuration manual).
+// secrets matches everything that could be secret in a configuration, and the keyword before it: passwords of the
+// statistics page and of user lists, the secret of a QUIC cluster, HTTP headers for authentication, the Redis password
+// in a check, and environment variables (see HAProxy's configuration manual).
 var secrets = regexp.MustCompile(`(?im)(` + strings.Join([]string{
 	`^[ \t]*stats[ \t]+auth[ \t]+`,
 	`\b(?:insecure-)?password[ \t:=]+`,

@@ -9,9 +9,9 @@ import (
 	"strings"
 )
 
-// Timings of the health checks, measured with HAProxy 2.6 and a real control plane: HAProxy stops using a killed server after 1.2
-// s and a frozen one after 4 s. No connection fails in the meantime, thanks to redispatch. During a leader election, /readyz
-// fails once or twice on healthy servers, so it takes three failures to mark a server DOWN.
+// Timings of the health checks, measured with HAProxy 2.6 and a real control plane: HAProxy stops using a killed server
+// after 1.2 s and a frozen one after 4 s. No connection fails in the meantime, thanks to redispatch. During a leader
+// election, /readyz fails once or twice on healthy servers, so it takes three failures to mark a server DOWN.
 const checkTimings = "inter 1s fastinter 500ms downinter 1s fall 3 rise 2"
 
 // neutralServer overrides what a `default-server` line in the user's defaults section could do to our servers: encrypt
@@ -21,21 +21,24 @@ const neutralServer = "no-ssl no-send-proxy no-send-proxy-v2 no-check-send-proxy
 // longTimeout keeps idle watches and tunnels open for a day, as in k0s's HAProxy guide.
 const longTimeout = "86400s"
 
-// finTimeout closes idle connections that one side has closed, but the other never will, for example after a power loss. Otherwise,
-// longTimeout would apply, and each drain of that server would wait for them. In HAProxy 2.6, `shutdown sessions` skips connections that
-// the client has closed. The value is from the example for `timeout tunnel` in HAProxy's manual.
+// finTimeout closes idle connections that one side has closed, but the other never will, for example after a power
+// loss. Otherwise, longTimeout would apply, and each drain of that server would wait for them. In HAProxy 2.6,
+// `shutdown sessions` skips connections that the client has closed. The value is from the example for `timeout tunnel`
+// in HAProxy's manual.
 const finTimeout = "30s"
 
-// Render returns the managed block with its markers and LF line endings. The same input always results in the same block. It's
-// valid for HAProxy 2.2 to 3.x.
+// Render returns the managed block with its markers and LF line endings. The same input always results in the same
+// block. It's valid for HAProxy 2.2 to 3.x.
 //
-// The block never contains a defaults section, because that would also apply to sections after the block. Instead, each section
-// sets everything that the user's defaults could change: mode, timeouts, retries, balance, check, log format and state file. Some
-// options such as `option forwardfor` can't be overridden. HAProxy ignores them in TCP mode and prints a warning.
+// The block never contains a defaults section, because that would also apply to sections after the block. Instead, each
+// section sets everything that the user's defaults could change: mode, timeouts, retries, balance, check, log format
+// and state file. Some options such as `option forwardfor` can't be overridden. HAProxy ignores them in TCP mode and
+// prints a warning.
 func Render(spec Spec, slots []Slot) []byte {
 	w := &blockWriter{}
 	w.line("%s %s", beginMarker, spec.Name)
-	w.line("# Written by kubectl-ha, which overwrites all changes between BEGIN and END. Edit the LoadBalancer document in your")
+	w.line("# Written by kubectl-ha, which overwrites all changes between BEGIN and END. Edit the LoadBalancer " +
+		"document in your")
 	w.line("# cluster file instead, and run kubectl ha-init again.")
 	w.section("global", "")
 	w.set("stats socket %s mode 600 level admin expose-fd listeners", spec.SocketPath)

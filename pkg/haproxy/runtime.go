@@ -14,13 +14,15 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// errNoSocket says that nothing listens on the runtime socket. HAProxy isn't running, or runs without the managed block.
+// errNoSocket says that nothing listens on the runtime socket. HAProxy isn't running, or runs without the managed
+// block.
 var errNoSocket = errors.New("HAProxy doesn't respond on its runtime socket")
 
 // errInterrupted says that HAProxy closed the connection before it had sent all answers.
 var errInterrupted = errors.New("HAProxy closed the connection early")
 
-// exchangeTimeout limits one exchange over the socket. HAProxy responds immediately. Its own limit is `stats timeout`, 10 s.
+// exchangeTimeout limits one exchange over the socket. HAProxy responds immediately. Its own limit is `stats timeout`,
+// 10 s.
 const exchangeTimeout = 10 * time.Second
 
 // maxAnswer limits what's read from the socket. Each server takes about 500 bytes in `show stat`.
@@ -29,19 +31,19 @@ const maxAnswer = 16 << 20
 // prompt is printed by HAProxy before it reads the next command, after it has received the command `prompt`.
 const prompt = "\n> "
 
-// runtimeSocket uses HAProxy's runtime API. Each exchange opens a connection and sends all commands at once. So it takes a single
-// round trip over SSH, and no state remains between exchanges.
+// runtimeSocket uses HAProxy's runtime API. Each exchange opens a connection and sends all commands at once. So it
+// takes a single round trip over SSH, and no state remains between exchanges.
 type runtimeSocket struct {
 	machine Conn
 	path    string
-	// byCommand is set after a direct connection has failed. Usually that's because the SSH user isn't root, while commands run
-	// as root through sudo.
+	// byCommand is set after a direct connection has failed. Usually that's because the SSH user isn't root, while
+	// commands run as root through sudo.
 	byCommand bool
 	timeout   time.Duration
 }
 
-// exchange runs the commands in order and returns an answer for each, without leading and trailing newlines. HAProxy runs all of
-// them, even if one fails.
+// exchange runs the commands in order and returns an answer for each, without leading and trailing newlines. HAProxy
+// runs all of them, even if one fails.
 func (s *runtimeSocket) exchange(ctx context.Context, commands ...string) ([]string, error) {
 	for _, command := range commands {
 		if strings.ContainsAny(command, ";\n\\") {

@@ -24,8 +24,8 @@ const (
 	Maint AdminState = "maint"
 )
 
-// Bits of srv_admin_state (SRV_ADMF_* in HAProxy's source, the same from 1.8 to 3.4). Bit 0x04 only says that the file contains
-// `disabled`. It stays set after the server becomes ready.
+// Bits of srv_admin_state (SRV_ADMF_* in HAProxy's source, the same from 1.8 to 3.4). Bit 0x04 only says that the file
+// contains `disabled`. It stays set after the server becomes ready.
 const (
 	adminMaint = 0x01 | 0x02 | 0x20
 	adminDrain = 0x08 | 0x10
@@ -45,7 +45,8 @@ type ServerState struct {
 	Status string
 	// Check is the result of the last finished check, such as L7OK or L4TOUT. It's empty before the first one.
 	Check string
-	// CheckText adds details, as in "L7STS 500: Internal Server Error". HAProxy omits the text after the colon while the next check runs.
+	// CheckText adds details, as in "L7STS 500: Internal Server Error". HAProxy omits the text after the colon while
+	// the next check runs.
 	CheckText string
 	// Sessions counts the connections of the current worker, without those of workers from before a reload.
 	Sessions int
@@ -61,8 +62,8 @@ func (s ServerState) Up() bool {
 	return s.Admin == Ready && (s.Status == "no check" || s.Status == "UP" || strings.HasPrefix(s.Status, "UP "))
 }
 
-// Checked says that a check has passed since the server left maintenance. In the drain state, "DRAIN 1/2" is an old result from
-// before the slot was reused.
+// Checked says that a check has passed since the server left maintenance. In the drain state, "DRAIN 1/2" is an old
+// result from before the slot was reused.
 func (s ServerState) Checked() bool {
 	return (s.Status == "DRAIN" || s.Status == "UP") && slices.Contains([]string{"L4OK", "L6OK", "L7OK"}, s.Check)
 }
@@ -76,7 +77,8 @@ type Runtime struct {
 	PID     int
 	Version string
 	Uptime  time.Duration
-	// Servers are the servers of all backends, including the user's own. Within a backend, they're in the order of the file.
+	// Servers are the servers of all backends, including the user's own. Within a backend, they're in the order of the
+	// file.
 	Servers []ServerState
 }
 
@@ -97,8 +99,8 @@ func (r *Runtime) Backend(name string) []ServerState {
 // stuckAfter is longer than an etcd election, and than an API server usually needs to shut down.
 const stuckAfter = 15 * time.Second
 
-// Stuck returns the API servers that have been down for a while, but still have connections. Clients keep using them as long as the server
-// answers HTTP/2 pings. If no API server is up, it returns none, because clients have no better one.
+// Stuck returns the API servers that have been down for a while, but still have connections. Clients keep using them as
+// long as the server answers HTTP/2 pings. If no API server is up, it returns none, because clients have no better one.
 func (r *Runtime) Stuck() []ServerState {
 	servers := r.Backend(KubeAPIBackend)
 	if !slices.ContainsFunc(servers, ServerState.Up) {
@@ -112,8 +114,8 @@ func (r *Runtime) Stuck() []ServerState {
 	})
 }
 
-// stateCommands returns the commands whose answers parseRuntime expects. The arguments of `show stat` mean: all proxies, only
-// servers.
+// stateCommands returns the commands whose answers parseRuntime expects. The arguments of `show stat` mean: all
+// proxies, only servers.
 func stateCommands() []string {
 	return []string{"show info", "show servers state", "show stat -1 4 -1"}
 }
@@ -149,8 +151,8 @@ func parseInfo(text string) (*Runtime, error) {
 	return &Runtime{PID: pid, Version: values["Version"], Uptime: time.Duration(uptime) * time.Second}, nil
 }
 
-// parseServersState parses the output of `show servers state`. It finds columns by their names in the header, because new
-// versions add columns. The first line is the version of the format.
+// parseServersState parses the output of `show servers state`. It finds columns by their names in the header, because
+// new versions add columns. The first line is the version of the format.
 func parseServersState(text string) ([]ServerState, error) {
 	fail := func(format string, args ...any) ([]ServerState, error) {
 		return nil, fmt.Errorf("reading `show servers state`: "+format, args...)

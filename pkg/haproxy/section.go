@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// section is one section of a configuration file, from its keyword to its last directive. Comments and blank lines after that
-// belong to whatever follows.
+// section is one section of a configuration file, from its keyword to its last directive. Comments and blank lines
+// after that belong to whatever follows.
 type section struct {
 	keyword, name string
 	// file is the path of the section's file. It's empty if that's the file with the managed block.
@@ -72,8 +72,8 @@ func isSectionKeyword(word string) bool {
 	return false
 }
 
-// sectionParser splits files into their sections, in the order in which HAProxy reads them. The last defaults section also applies
-// to the files that follow.
+// sectionParser splits files into their sections, in the order in which HAProxy reads them. The last defaults section
+// also applies to the files that follow.
 type sectionParser struct {
 	defaults *section
 	named    map[string]*section

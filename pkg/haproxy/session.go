@@ -21,7 +21,8 @@ type NotCheckedError struct {
 }
 
 func (e *NotCheckedError) Error() string {
-	return fmt.Sprintf("%s fails its health check and receives no traffic: %s", serverLabel(e.Server), strings.Join(e.Lines, "; "))
+	return fmt.Sprintf("%s fails its health check and receives no traffic: %s", serverLabel(e.Server),
+		strings.Join(e.Lines, "; "))
 }
 
 // session changes one running worker.
@@ -44,8 +45,8 @@ func (s *session) state(ctx context.Context) (*Runtime, error) {
 	return runtime, nil
 }
 
-// commands runs commands that change something, and checks each answer with accept. On success, most commands return an empty
-// answer.
+// commands runs commands that change something, and checks each answer with accept. On success, most commands return an
+// empty answer.
 func (s *session) commands(ctx context.Context, accept func(answer string) bool, commands []string) error {
 	answers, err := s.socket.exchange(ctx, append([]string{"show info"}, commands...)...)
 	if errors.Is(err, errNoSocket) || errors.Is(err, errInterrupted) {
@@ -80,8 +81,8 @@ func (s *session) setState(ctx context.Context, lines []Line, state AdminState) 
 	return s.commands(ctx, empty, commands)
 }
 
-// startChecks starts health checks without sending traffic to the servers. `state ready` would send them traffic before the first
-// check.
+// startChecks starts health checks without sending traffic to the servers. `state ready` would send them traffic before
+// the first check.
 func (s *session) startChecks(ctx context.Context, lines []Line) error {
 	var commands []string
 	for _, line := range lines {
@@ -90,8 +91,8 @@ func (s *session) startChecks(ctx context.Context, lines []Line) error {
 	return s.commands(ctx, empty, commands)
 }
 
-// setAddress changes the address of server lines and waits until HAProxy shows the new one. HAProxy 3 answers shortly before it
-// makes the change, and a check of the old address must not count for the new one.
+// setAddress changes the address of server lines and waits until HAProxy shows the new one. HAProxy 3 answers shortly
+// before it makes the change, and a check of the old address must not count for the new one.
 func (s *session) setAddress(ctx context.Context, lines []Line, address netip.Addr, port func(Line) int) error {
 	var commands []string
 	for _, line := range lines {

@@ -1,8 +1,8 @@
-// Package haproxy manages the part of an HAProxy configuration that serves a k0s control plane. This is a marked block in
-// haproxy.cfg. Its servers are added and removed through HAProxy's runtime API, without a reload.
+// Package haproxy manages the part of an HAProxy configuration that serves a k0s control plane. This is a marked block
+// in haproxy.cfg. Its servers are added and removed through HAProxy's runtime API, without a reload.
 //
-// The file functions (render, block, adopt, diff) are pure functions on bytes. They never change anything outside the block. The
-// runtime functions read HAProxy's state, plan the changes, and apply them.
+// The file functions (render, block, adopt, diff) are pure functions on bytes. They never change anything outside the
+// block. The runtime functions read HAProxy's state, plan the changes, and apply them.
 package haproxy
 
 import (
@@ -21,7 +21,8 @@ import (
 type CheckMode string
 
 const (
-	// CheckReadyz requests /readyz with a client certificate. It detects a server that hangs, is still starting or has lost etcd.
+	// CheckReadyz requests /readyz with a client certificate. It detects a server that hangs, is still starting or has
+	// lost etcd.
 	CheckReadyz CheckMode = "readyz"
 	// CheckTLS only does a TLS handshake, which proves that the process accepts connections.
 	CheckTLS CheckMode = "tls"
@@ -35,21 +36,21 @@ const (
 	DefaultBalance            = "leastconn"
 	DefaultStatsListen        = ":9000"
 	DefaultConfigPath         = "/etc/haproxy/haproxy.cfg"
-	// DefaultSocketPath is in the home directory of the haproxy user, which the packages of Debian, RHEL, SUSE and Arch all
-	// create. /run/haproxy only exists on Debian. HAProxy opens the socket as root before it enters its chroot. This folder often
-	// is the chroot, but mode 600 prevents the unprivileged worker from connecting to the socket. On RHEL, the folder's SELinux
-	// type lets HAProxy create sockets. The distribution's own stats socket is there too.
+	// DefaultSocketPath is in the home directory of the haproxy user, which the packages of Debian, RHEL, SUSE and Arch
+	// all create. /run/haproxy only exists on Debian. HAProxy opens the socket as root before it enters its chroot.
+	// This folder often is the chroot, but mode 600 prevents the unprivileged worker from connecting to the socket. On
+	// RHEL, the folder's SELinux type lets HAProxy create sockets. The distribution's own stats socket is there too.
 	DefaultSocketPath = "/var/lib/haproxy/kubectl-ha.sock"
 	DefaultCAFile     = "/etc/kubectl-ha/ca.crt"
 	DefaultClientFile = "/etc/kubectl-ha/client.pem"
 )
 
-// ClientUser is the user in the client certificate for health checks. It has no groups. By default, Kubernetes lets every
-// authenticated user read /readyz.
+// ClientUser is the user in the client certificate for health checks. It has no groups. By default, Kubernetes lets
+// every authenticated user read /readyz.
 const ClientUser = "kubectl-ha-haproxy"
 
-// Ports are the TCP ports of a control plane. They're the same on the load balancer and on every controller. Konnectivity is 0 if the
-// controllers run without it.
+// Ports are the TCP ports of a control plane. They're the same on the load balancer and on every controller.
+// Konnectivity is 0 if the controllers run without it.
 type Ports struct {
 	KubeAPI        int
 	Konnectivity   int
@@ -73,8 +74,8 @@ type Spec struct {
 	ConfigPath string
 	// SocketPath is our own socket for the runtime API on the HAProxy host.
 	SocketPath string
-	// CAFile (the cluster's CA) and ClientFile (certificate and key) are PEM files on the HAProxy host for CheckReadyz. If CAFile
-	// is empty, HAProxy doesn't verify the API servers' certificates.
+	// CAFile (the cluster's CA) and ClientFile (certificate and key) are PEM files on the HAProxy host for CheckReadyz.
+	// If CAFile is empty, HAProxy doesn't verify the API servers' certificates.
 	CAFile     string
 	ClientFile string
 	// NoLog leaves out log formats, for a file without log targets. FitTo sets it.
@@ -89,8 +90,8 @@ type BackendServer struct {
 	Active bool
 }
 
-// Slot is one server line of the block. It's the same in every backend. HAProxy can't rename servers at run time, so a slot is
-// identified by its address. Its name is only for people who read the statistics page.
+// Slot is one server line of the block. It's the same in every backend. HAProxy can't rename servers at run time, so a
+// slot is identified by its address. Its name is only for people who read the statistics page.
 type Slot struct {
 	// Index counts the server lines of a backend from 0.
 	Index int
@@ -108,8 +109,8 @@ type Backend struct {
 	Port int
 }
 
-// Names of the sections in the block, which are the same as in k0s's HAProxy guide. KubeAPIOpenBackend has the same servers as
-// KubeAPIBackend, but only checks TLS. It's used while no API server is ready.
+// Names of the sections in the block, which are the same as in k0s's HAProxy guide. KubeAPIOpenBackend has the same
+// servers as KubeAPIBackend, but only checks TLS. It's used while no API server is ready.
 const (
 	KubeAPIFrontend        = "kubeAPI"
 	KonnectivityFrontend   = "konnectivity"
@@ -121,7 +122,8 @@ const (
 	StatsSection           = "kubectl_ha_stats"
 )
 
-// WithDefaults sets empty fields to their defaults, except for StatsListen, Bind and Spares, whose zero values have a meaning.
+// WithDefaults sets empty fields to their defaults, except for StatsListen, Bind and Spares, whose zero values have a
+// meaning.
 func (s Spec) WithDefaults() Spec {
 	setString := func(p *string, v string) {
 		if *p == "" {
@@ -143,8 +145,8 @@ func (s Spec) WithDefaults() Spec {
 	return s
 }
 
-// Backends lists the sections that contain the slots, in the order of the file. Each change of the servers has to be made in all
-// of them.
+// Backends lists the sections that contain the slots, in the order of the file. Each change of the servers has to be
+// made in all of them.
 func (s Spec) Backends() []Backend {
 	backends := []Backend{{KubeAPIBackend, s.Ports.KubeAPI}}
 	if s.Check == CheckReadyz {
@@ -165,8 +167,8 @@ func (s Spec) BackendNames() []string {
 	return names
 }
 
-// SpareHost and SparePort are the address of unused server lines. Nothing listens on that port. It can't be the port of a
-// frontend, because HAProxy would then connect to itself.
+// SpareHost and SparePort are the address of unused server lines. Nothing listens on that port. It can't be the port of
+// a frontend, because HAProxy would then connect to itself.
 const (
 	SpareHost = "127.0.0.1"
 	SparePort = 1
@@ -210,8 +212,8 @@ func ValidName(name string) bool {
 	})
 }
 
-// Validate returns everything that's wrong with the spec. Balance must distribute connections over all servers. With `source`,
-// each konnectivity agent would only reach one of them, but it has to reach all.
+// Validate returns everything that's wrong with the spec. Balance must distribute connections over all servers. With
+// `source`, each konnectivity agent would only reach one of them, but it has to reach all.
 func (s Spec) Validate() error {
 	var errs []error
 	problem := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

@@ -7,8 +7,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// BackupOverdue returns when a controller's latest backup becomes too old. A single backup can fail or be late. If there's none, the
-// result is the zero time.
+// BackupOverdue returns when a controller's latest backup becomes too old. A single backup can fail or be late. If
+// there's none, the result is the zero time.
 func BackupOverdue(b kube.Backup) time.Time {
 	if b.Last.IsZero() {
 		return time.Time{}

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Forwarding is what test connections have shown about a load balancer that the user manages. Each controller serves its own
-// certificates, so they tell which controllers the connections reached.
+// Forwarding is what test connections have shown about a load balancer that the user manages. Each controller serves
+// its own certificates, so they tell which controllers the connections reached.
 type Forwarding struct {
 	Address     string           // of the load balancer
 	Ports       []int            // that it should forward; the API's comes first
@@ -28,8 +28,9 @@ func (f Forwarding) Missing(c Serving) []int {
 	})
 }
 
-// Includes reports whether the load balancer forwards to the controller. If it prefers servers with few connections, a busy API server may
-// have received no test connection. That doesn't happen on the other ports, where all controllers have the same number of connections.
+// Includes reports whether the load balancer forwards to the controller. If it prefers servers with few connections, a
+// busy API server may have received no test connection. That doesn't happen on the other ports, where all controllers
+// have the same number of connections.
 func (f Forwarding) Includes(c Serving) bool {
 	missing := f.Missing(c)
 	return len(missing) == 0 || slices.Equal(missing, f.Ports[:1]) && !slices.Contains(f.Unforwarded(), f.Ports[0])

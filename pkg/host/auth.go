@@ -50,12 +50,12 @@ func (i *identities) describe() string {
 // unlocker decrypts a private key file that has a passphrase.
 type unlocker func(path string, data []byte) (ssh.Signer, error)
 
-// identities returns the private keys for a hop. If the cluster file has a keyPath for it, that's the only one. Otherwise, it
-// uses the identity files from ssh_config or ssh's defaults, the SSH agent's keys, and the other hosts' keys from the cluster file.
-// These come last, because sshd only accepts a few attempts (MaxAuthTries).
+// identities returns the private keys for a hop. If the cluster file has a keyPath for it, that's the only one.
+// Otherwise, it uses the identity files from ssh_config or ssh's defaults, the SSH agent's keys, and the other hosts'
+// keys from the cluster file. These come last, because sshd only accepts a few attempts (MaxAuthTries).
 //
-// If a key has a passphrase and the SSH agent has that key, it uses the agent. Otherwise, it tries such keys last, and only asks
-// for the passphrase after the host has accepted the key.
+// If a key has a passphrase and the SSH agent has that key, it uses the agent. Otherwise, it tries such keys last, and
+// only asks for the passphrase after the host has accepted the key.
 func (c *Connector) identities(hop hop, unlock unlocker) (*identities, error) {
 	ids := &identities{}
 	held := ids.agentKeys(hop.agent)
@@ -120,7 +120,8 @@ type agentKey struct {
 	signer  ssh.Signer
 }
 
-// agentKeys returns the SSH agent's keys. If the agent isn't reachable, that's not an error, because the key files may be enough.
+// agentKeys returns the SSH agent's keys. If the agent isn't reachable, that's not an error, because the key files may
+// be enough.
 func (i *identities) agentKeys(socket string) []agentKey {
 	if socket == "" {
 		return nil
@@ -211,8 +212,8 @@ func find(held []agentKey, public ssh.PublicKey) ssh.Signer {
 	return nil
 }
 
-// lockedKey is a private key with a passphrase. It asks for the passphrase at its first use, which is after a host has accepted
-// the public key.
+// lockedKey is a private key with a passphrase. It asks for the passphrase at its first use, which is after a host has
+// accepted the public key.
 type lockedKey struct {
 	public ssh.PublicKey
 	unlock func() (ssh.Signer, error)
@@ -241,7 +242,8 @@ func (k *lockedKey) SignWithAlgorithm(rand io.Reader, data []byte, algorithm str
 	return with.SignWithAlgorithm(rand, data, algorithm)
 }
 
-// lockedError means that a private key couldn't be decrypted. Its type distinguishes it from the errors of the SSH handshake.
+// lockedError means that a private key couldn't be decrypted. Its type distinguishes it from the errors of the SSH
+// handshake.
 type lockedError struct{ cause error }
 
 func (e *lockedError) Error() string { return e.cause.Error() }
@@ -256,8 +258,8 @@ type unlocked struct {
 // passphraseTries is how often we ask for a passphrase, like ssh.
 const passphraseTries = 3
 
-// unlock asks for the passphrase of a key file and decrypts it. It only does that once for each file, even if many hosts accept
-// the key.
+// unlock asks for the passphrase of a key file and decrypts it. It only does that once for each file, even if many
+// hosts accept the key.
 func (c *Connector) unlock(ctx context.Context, path string, data []byte) (ssh.Signer, error) {
 	c.asking.Lock()
 	defer c.asking.Unlock()
@@ -268,7 +270,8 @@ func (c *Connector) unlock(ctx context.Context, path string, data []byte) (ssh.S
 		return nil, err
 	}
 	if c.Passphrase == nil {
-		return nil, &lockedError{fmt.Errorf("it has a passphrase, and there's no terminal to ask for it: run `ssh-add %s`", path)}
+		return nil, &lockedError{fmt.Errorf("it has a passphrase, and there's no terminal to ask for it: run "+
+			"`ssh-add %s`", path)}
 	}
 	signer, err := c.askPassphrase(ctx, path, data)
 	if err != nil {

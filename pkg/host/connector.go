@@ -14,24 +14,24 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 )
 
-// Connector connects to hosts. The zero value works without a terminal: it refuses unknown host keys, and private keys with a
-// passphrase. A Connector is safe for concurrent use.
+// Connector connects to hosts. The zero value works without a terminal: it refuses unknown host keys, and private keys
+// with a passphrase. A Connector is safe for concurrent use.
 type Connector struct {
-	// KnownHosts are the known_hosts files. New keys are added to the first one. Default: $SSH_KNOWN_HOSTS, or else the files from
-	// ssh_config, such as ~/.ssh/known_hosts.
+	// KnownHosts are the known_hosts files. New keys are added to the first one. Default: $SSH_KNOWN_HOSTS, or else the
+	// files from ssh_config, such as ~/.ssh/known_hosts.
 	KnownHosts []string
 	// SSHConfig replaces ~/.ssh/config and /etc/ssh/ssh_config, like ssh -F.
 	SSHConfig string
 	// Confirm asks the user whether to accept an unknown host key. If it's nil, unknown keys are refused.
 	Confirm func(ctx context.Context, key UnknownKey) (bool, error)
-	// Passphrase asks the user for the passphrase of a private key file, up to three times. If it's nil, such keys can't be used.
-	// Confirm and Passphrase are never called at the same time.
+	// Passphrase asks the user for the passphrase of a private key file, up to three times. If it's nil, such keys
+	// can't be used. Confirm and Passphrase are never called at the same time.
 	Passphrase func(ctx context.Context, keyPath string) ([]byte, error)
-	// Trace is called with each command before it runs on a host. The commands contain no secrets, because those go through standard
-	// input. It's called from several goroutines at the same time.
+	// Trace is called with each command before it runs on a host. The commands contain no secrets, because those go
+	// through standard input. It's called from several goroutines at the same time.
 	Trace func(host, command string)
-	// Timeout limits the time to connect to one host, including its bastions, but without the time that the user takes to answer
-	// questions. Default: 10 s.
+	// Timeout limits the time to connect to one host, including its bastions, but without the time that the user takes
+	// to answer questions. Default: 10 s.
 	Timeout time.Duration
 
 	asking   sync.Mutex // held while asking the user and while writing known_hosts
@@ -55,7 +55,8 @@ func (c *Connector) timeout() time.Duration {
 	return defaultTimeout
 }
 
-// Connect connects to a machine, verifies its host key, and checks how to run commands as root. The caller closes the Host.
+// Connect connects to a machine, verifies its host key, and checks how to run commands as root. The caller closes the
+// Host.
 func (c *Connector) Connect(ctx context.Context, conn config.Connection) (*Conn, error) {
 	var w wire
 	var err error
@@ -76,7 +77,8 @@ func (c *Connector) Connect(ctx context.Context, conn config.Connection) (*Conn,
 	}
 	h := newHost(conn.String(), w, holder())
 	h.trace = c.Trace
-	within, cancel := context.WithTimeoutCause(ctx, c.timeout(), fmt.Errorf("the first command got no response within %v", c.timeout()))
+	within, cancel := context.WithTimeoutCause(ctx, c.timeout(), fmt.Errorf("the first command got no response "+
+		"within %v", c.timeout()))
 	defer cancel()
 	if err := h.becomeRoot(within); err != nil {
 		return nil, errors.Join(fmt.Errorf("connecting to %s: %w", conn, err), h.Close())

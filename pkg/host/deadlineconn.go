@@ -7,8 +7,8 @@ import (
 	"sync"
 )
 
-// deadlineConn adds deadlines to an SSH channel, because HTTP, TLS and gRPC need them. It copies all data through a pipe, which
-// supports deadlines.
+// deadlineConn adds deadlines to an SSH channel, because HTTP, TLS and gRPC need them. It copies all data through a
+// pipe, which supports deadlines.
 type deadlineConn struct {
 	net.Conn // our end of the pipe; data that was written before Close is still sent
 	channel  net.Conn

@@ -75,8 +75,8 @@ type reading struct {
 	within time.Duration
 }
 
-// offset compares the reading with our clock. The host read its clock at an unknown moment between request and response, so
-// offset assumes the middle.
+// offset compares the reading with our clock. The host read its clock at an unknown moment between request and
+// response, so offset assumes the middle.
 func (r reading) offset(asked, answered time.Time) (offset, within time.Duration) {
 	half := answered.Sub(asked) / 2
 	return r.at.Sub(asked.Add(half)), half + r.within
@@ -244,8 +244,8 @@ func (f *Facts) addAddress(value string) {
 	f.Addresses = append(f.Addresses, prefix.Addr())
 }
 
-// uplinks returns the interface with the first route that leads to a private network through a gateway, or through a private gateway. It
-// also returns the default route's interface.
+// uplinks returns the interface with the first route that leads to a private network through a gateway, or through a
+// private gateway. It also returns the default route's interface.
 func uplinks(routes []string) (private, standard string) {
 	isPrivate := func(text string) bool {
 		address, err := netip.ParseAddr(text) // "default" isn't an address
@@ -282,7 +282,8 @@ func (f *Facts) addListener(port int, process string) {
 	f.ListeningTCP[port] = process
 }
 
-// portOf returns the port in "10.0.0.1:6443", "[::]:22", "*:80" or the kernel's format "0100007F:192B", or 0 if there's none.
+// portOf returns the port in "10.0.0.1:6443", "[::]:22", "*:80" or the kernel's format "0100007F:192B", or 0 if there's
+// none.
 func portOf(local string, base int) int {
 	port, err := strconv.ParseUint(local[strings.LastIndex(local, ":")+1:], base, 16)
 	if err != nil {

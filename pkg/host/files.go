@@ -35,8 +35,8 @@ func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	return file.stdout, nil
 }
 
-// writeScript replaces the file $path with $size bytes from standard input. If the connection breaks, it receives fewer bytes,
-// and the old file stays. If $path is a symbolic link, it replaces the link's target.
+// writeScript replaces the file $path with $size bytes from standard input. If the connection breaks, it receives fewer
+// bytes, and the old file stays. If $path is a symbolic link, it replaces the link's target.
 const writeScript = shell.FileFunctions + `set -eu
 locate "$path"
 begin_file
@@ -55,11 +55,11 @@ end_file
 [ -n "$kept" ] || ! command -v restorecon >/dev/null || restorecon -- "$real" || :
 `
 
-// WriteFile replaces a file atomically. Other processes see either the old or the new content, even after a crash. The directory
-// has to exist.
+// WriteFile replaces a file atomically. Other processes see either the old or the new content, even after a crash. The
+// directory has to exist.
 //
-// If mode is 0, the file keeps its owner, mode and SELinux context, and a new file belongs to root and has mode 0644. With any
-// other mode, the file belongs to root.
+// If mode is 0, the file keeps its owner, mode and SELinux context, and a new file belongs to root and has mode 0644.
+// With any other mode, the file belongs to root.
 func (h *Conn) WriteFile(ctx context.Context, path string, data []byte, mode fs.FileMode) error {
 	command := shell.Script(writeScript).With("path", path).With("size", len(data)).With("mode", octal(mode))
 	if err := h.Stream(ctx, command, bytes.NewReader(data), nil); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo. Its methods are safe for
-// concurrent use.
+// Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo. Its methods
+// are safe for concurrent use.
 type Conn struct {
 	name   string
 	wire   wire
@@ -75,8 +75,8 @@ func (h *Conn) becomeRoot(ctx context.Context) error {
 		"/etc/sudoers.d with this line: %s ALL=(ALL) NOPASSWD: ALL", user, address, failed.detail(), user)
 }
 
-// DialContext opens a connection from the host. For the network "tcp", the address is "host:port", as seen from the host. For
-// "unix", it's the path of a socket that the SSH user can open. The connection supports deadlines.
+// DialContext opens a connection from the host. For the network "tcp", the address is "host:port", as seen from the
+// host. For "unix", it's the path of a socket that the SSH user can open. The connection supports deadlines.
 func (h *Conn) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := h.wire.dial(ctx, network, address)
 	if err != nil {

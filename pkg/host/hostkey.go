@@ -73,9 +73,9 @@ func (k hostKeys) callback(_ string, _ net.Addr, key ssh.PublicKey) error {
 		return k.known.check(k.hop.knownAs(), k.hop.lookupName(), key)
 	}
 	if !sameKey(k.hop.pinned, key) {
-		return fmt.Errorf("the host key of %s is %s %s, but hostKey in the cluster file is %s %s: compare it with the host's "+
-			"console, and correct the file", k.hop.address, key.Type(), ssh.FingerprintSHA256(key), k.hop.pinned.Type(),
-			ssh.FingerprintSHA256(k.hop.pinned))
+		return fmt.Errorf("the host key of %s is %s %s, but hostKey in the cluster file is %s %s: compare it with "+
+			"the host's console, and correct the file", k.hop.address, key.Type(), ssh.FingerprintSHA256(key),
+			k.hop.pinned.Type(), ssh.FingerprintSHA256(k.hop.pinned))
 	}
 	return nil
 }
@@ -89,8 +89,8 @@ func (k hostKeys) algorithms() []string {
 	return k.known.algorithms(k.hop.knownAs())
 }
 
-// accept asks the user about an unknown key, and adds it to known_hosts. The caller then has to connect again, because the first
-// connection ended before we sent the host anything.
+// accept asks the user about an unknown key, and adds it to known_hosts. The caller then has to connect again, because
+// the first connection ended before we sent the host anything.
 func (c *Connector) accept(ctx context.Context, hop hop, unknown *unknownKeyError) error {
 	c.asking.Lock()
 	defer c.asking.Unlock()
@@ -122,14 +122,15 @@ func (c *Connector) accept(ctx context.Context, hop hop, unknown *unknownKeyErro
 
 // confirm asks the user about the key, but only once. The caller has to hold c.asking.
 func (c *Connector) confirm(ctx context.Context, key UnknownKey) error {
-	notAccepted := fmt.Errorf("%w: you didn't accept %s %s of %s", ErrUnknownHostKey, key.KeyType, key.Fingerprint, key.Address)
+	notAccepted := fmt.Errorf("%w: you didn't accept %s %s of %s", ErrUnknownHostKey, key.KeyType, key.Fingerprint,
+		key.Address)
 	if c.refused[key] {
 		return notAccepted
 	}
 	if c.Confirm == nil {
-		return fmt.Errorf("%w: %s has %s %s, and there's no terminal to ask for confirmation: compare the fingerprint with the "+
-			"host's console, then run `ssh %s` once, or add the key to known_hosts with ssh-keyscan",
-			ErrUnknownHostKey, key.Address, key.KeyType, key.Fingerprint, sshArguments(key))
+		return fmt.Errorf("%w: %s has %s %s, and there's no terminal to ask for confirmation: compare the "+
+			"fingerprint with the host's console, then run `ssh %s` once, or add the key to known_hosts with "+
+			"ssh-keyscan", ErrUnknownHostKey, key.Address, key.KeyType, key.Fingerprint, sshArguments(key))
 	}
 	yes, err := c.Confirm(ctx, key)
 	if err != nil {

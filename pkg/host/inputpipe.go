@@ -8,8 +8,8 @@ import (
 	"github.com/k0sproject/rig/v2/protocol"
 )
 
-// startWithPipe starts a local program with a pipe as its standard input. With a plain reader, os/exec would wait for the end of
-// the input even after the program has exited.
+// startWithPipe starts a local program with a pipe as its standard input. With a plain reader, os/exec would wait for
+// the end of the input even after the program has exited.
 func startWithPipe(stdin io.Reader, start func(stdin io.Reader) (protocol.Waiter, error)) (protocol.Waiter, error) {
 	if stdin == nil {
 		return start(nil)

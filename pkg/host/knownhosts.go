@@ -23,9 +23,9 @@ import (
 
 // knownHosts are the entries of all known_hosts files, in order.
 //
-// We don't use x/crypto's knownhosts package to verify keys. It rejects the whole file if it can't parse a line, for example one
-// with a new key type. It also treats the key in a @cert-authority line as a host key. We skip lines that we can't parse, like
-// OpenSSH. That's safe, because the host's key is then unknown.
+// We don't use x/crypto's knownhosts package to verify keys. It rejects the whole file if it can't parse a line, for
+// example one with a new key type. It also treats the key in a @cert-authority line as a host key. We skip lines that
+// we can't parse, like OpenSSH. That's safe, because the host's key is then unknown.
 type knownHosts []knownHost
 
 type knownHost struct {
@@ -53,8 +53,8 @@ func (e *changedKeyError) Error() string {
 		}
 		fmt.Fprintf(&b, "%s:%d has %s %s", k.file, k.line, k.key.Type(), ssh.FingerprintSHA256(k.key))
 	}
-	fmt.Fprintf(&b, ". Someone may be intercepting the connection. If you reinstalled the host, run: ssh-keygen -f %s -R %s",
-		shell.Quote(e.known[0].file), shell.Quote(e.address))
+	fmt.Fprintf(&b, ". Someone may be intercepting the connection. If you reinstalled the host, run: ssh-keygen -f "+
+		"%s -R %s", shell.Quote(e.known[0].file), shell.Quote(e.address))
 	return b.String()
 }
 
@@ -259,10 +259,10 @@ func (k knownHosts) isAuthority(address string, key ssh.PublicKey) bool {
 	})
 }
 
-// algorithms returns the host key algorithms for the SSH handshake, in order of preference. A host with several keys uses the one
-// that the client prefers. So the types in known_hosts come first: otherwise, a host with a known ed25519 key would seem changed
-// if it also has an ecdsa key. The other types follow, so that a host without the known key gets the error for a changed key, not
-// one about a failed negotiation.
+// algorithms returns the host key algorithms for the SSH handshake, in order of preference. A host with several keys
+// uses the one that the client prefers. So the types in known_hosts come first: otherwise, a host with a known ed25519
+// key would seem changed if it also has an ecdsa key. The other types follow, so that a host without the known key gets
+// the error for a changed key, not one about a failed negotiation.
 func (k knownHosts) algorithms(address string) []string {
 	isAuthority := func(entry knownHost) bool { return entry.marker == "cert-authority" && entry.matches(address) }
 	var order []string
@@ -295,7 +295,8 @@ var (
 
 func sameKey(a, b ssh.PublicKey) bool { return bytes.Equal(a.Marshal(), b.Marshal()) }
 
-// appendKnownHost adds an entry to a known_hosts file. It creates the file (0600) and its directory (0700) if necessary.
+// appendKnownHost adds an entry to a known_hosts file. It creates the file (0600) and its directory (0700) if
+// necessary.
 func appendKnownHost(file, address string, key ssh.PublicKey, hash bool) error {
 	name := address
 	if hash {

@@ -23,11 +23,13 @@ func newLocalWire() (*localWire, error) {
 	return &localWire{conn}, nil
 }
 
-// StartProcess runs the command in its own session and process group, like sshd. So terminating the command doesn't terminate
-// this process.
-func (w *localWire) StartProcess(ctx context.Context, command string, stdin io.Reader, stdout, stderr io.Writer) (protocol.Waiter, error) {
+// StartProcess runs the command in its own session and process group, like sshd. So terminating the command doesn't
+// terminate this process.
+func (w *localWire) StartProcess(ctx context.Context, command string, stdin io.Reader, stdout,
+	stderr io.Writer) (protocol.Waiter, error) {
 	process, err := startWithPipe(stdin, func(stdin io.Reader) (protocol.Waiter, error) {
-		return w.conn.StartProcess(context.WithoutCancel(ctx), "exec setsid sh -c "+shell.Quote(command), stdin, stdout, stderr)
+		return w.conn.StartProcess(context.WithoutCancel(ctx), "exec setsid sh -c "+shell.Quote(command), stdin, stdout,
+			stderr)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("starting a command: %w", err)

@@ -23,22 +23,23 @@ type LockedError struct {
 
 // Error returns the lock's holder, and how to release the lock if its holder no longer exists.
 func (e *LockedError) Error() string {
-	return fmt.Sprintf("%s on %s is locked by %s: wait until it's done, or, if it's no longer running, run `kill %s` on that host",
-		e.Path, e.Host, e.Holder, e.PID)
+	return fmt.Sprintf("%s on %s is locked by %s: wait until it's done, or, if it's no longer running, run `kill %s` "+
+		"on that host", e.Path, e.Host, e.Holder, e.PID)
 }
 
 // lockWait is how long Lock waits if its context has no deadline.
 const lockWait = 30 * time.Second
 
-// The holder of a lock sends a byte every lockBeat. If the host receives nothing for lockPatience, it releases the lock.
+// The holder of a lock sends a byte every lockBeat. If the host receives nothing for lockPatience, it releases the
+// lock.
 const (
 	lockBeat     = 4 * time.Second
 	lockPatience = 20 * time.Second
 )
 
-// lockScript holds a lock on $path while it receives bytes from standard input. It prints "locked", or else "busy" and the
-// content of the file, which describes the holder. It polls, because busybox's flock can't wait with a timeout. Its child
-// processes don't keep the lock file open, so killing the process in the file releases the lock.
+// lockScript holds a lock on $path while it receives bytes from standard input. It prints "locked", or else "busy" and
+// the content of the file, which describes the holder. It polls, because busybox's flock can't wait with a timeout. Its
+// child processes don't keep the lock file open, so killing the process in the file releases the lock.
 const lockScript = `set -eu
 umask 077
 mkdir -p -- "${path%/*}/"
@@ -60,12 +61,12 @@ while beat=$(exec 9>&-; exec timeout "$patience" head -c 1) || code=$?; [ -n "$b
 exit "$code"
 `
 
-// Lock takes an exclusive lock on a file on the host. A process on the host holds the lock as long as our SSH session exists. So
-// unlock, Close or the end of this process release it. If the network breaks or this process is suspended, the lock expires after
-// 20 s.
+// Lock takes an exclusive lock on a file on the host. A process on the host holds the lock as long as our SSH session
+// exists. So unlock, Close or the end of this process release it. If the network breaks or this process is suspended,
+// the lock expires after 20 s.
 //
-// If another process holds the lock, Lock waits until shortly before ctx's deadline, or for 30 s if there's none. Then it returns
-// a *LockedError. unlock returns an error if the lock was lost before.
+// If another process holds the lock, Lock waits until shortly before ctx's deadline, or for 30 s if there's none. Then
+// it returns a *LockedError. unlock returns an error if the lock was lost before.
 func (h *Conn) Lock(ctx context.Context, path string) (unlock func() error, err error) {
 	wait := lockWait
 	if deadline, ok := ctx.Deadline(); ok {

@@ -40,7 +40,8 @@ func commandsOf(manager string) (packageCommands, bool) {
 		"dnf":    {installed: rpm, available: shell.Script(`dnf -q info "$package"`)},
 		"yum":    {installed: rpm, available: shell.Script(`yum -q info "$package"`)},
 		"zypper": {installed: rpm, available: shell.Script(`zypper -n -q search -x "$package"`), update: true},
-		"apk":    {installed: shell.Script(`apk info -e "$package"`), available: shell.Script(`apk search -e "$package" | grep -q .`), update: true},
+		"apk": {installed: shell.Script(`apk info -e "$package"`),
+			available: shell.Script(`apk search -e "$package" | grep -q .`), update: true},
 		// Don't update the lists: after pacman -Sy, the next install would be a partial upgrade.
 		"pacman": {installed: shell.Script(`pacman -Q "$package"`), available: shell.Script(`pacman -Si "$package"`)},
 	}[manager]
@@ -65,13 +66,14 @@ func (h *Conn) packageManager() (packagemanager.PackageManager, packageCommands,
 	name := fmt.Sprint(h.packages)
 	commands, ok := commandsOf(name)
 	if !ok {
-		return nil, packageCommands{}, fmt.Errorf("%s: package manager %s isn't supported: install the packages by hand", h.name, name)
+		return nil, packageCommands{}, fmt.Errorf("%s: package manager %s isn't supported: install the packages by "+
+			"hand", h.name, name)
 	}
 	return h.packages, commands, nil
 }
 
-// InstallPackages installs packages with the host's package manager. It doesn't upgrade packages that are already installed. If
-// ctx ends, the installation continues on the host.
+// InstallPackages installs packages with the host's package manager. It doesn't upgrade packages that are already
+// installed. If ctx ends, the installation continues on the host.
 func (h *Conn) InstallPackages(ctx context.Context, names ...string) error {
 	manager, commands, err := h.packageManager()
 	if err != nil {
@@ -107,8 +109,8 @@ func (h *Conn) InstallPackages(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// PackageAvailable reports whether a package is installed or can be. If the package isn't in the host's package lists, it updates
-// them first. It changes nothing else on the host.
+// PackageAvailable reports whether a package is installed or can be. If the package isn't in the host's package lists,
+// it updates them first. It changes nothing else on the host.
 func (h *Conn) PackageAvailable(ctx context.Context, name string) (bool, error) {
 	manager, commands, err := h.packageManager()
 	if err != nil {

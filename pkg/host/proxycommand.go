@@ -15,8 +15,8 @@ import (
 	"github.com/k0sproject/rig/v2/protocol"
 )
 
-// runProxyCommand returns a dialFunc that connects through ssh_config's ProxyCommand. The command runs in the user's shell, like with
-// ssh. Its standard input and output are the connection.
+// runProxyCommand returns a dialFunc that connects through ssh_config's ProxyCommand. The command runs in the user's
+// shell, like with ssh. Its standard input and output are the connection.
 func runProxyCommand(command string) dialFunc {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		near, far := net.Pipe()

@@ -23,7 +23,8 @@ type rootStarter struct {
 }
 
 // StartProcess starts a command. Wait returns the same errors as Stream.
-func (r *rootStarter) StartProcess(ctx context.Context, command string, stdin io.Reader, stdout, stderr io.Writer) (protocol.Waiter, error) {
+func (r *rootStarter) StartProcess(ctx context.Context, command string, stdin io.Reader, stdout,
+	stderr io.Writer) (protocol.Waiter, error) {
 	if r.cancel == leaveOnCancel {
 		command = fmt.Sprintf(outliveScript, command)
 	}
@@ -44,8 +45,8 @@ func (r *rootStarter) StartProcess(ctx context.Context, command string, stdin io
 	return waiter(sync.OnceValue(func() error { return <-ended })), nil
 }
 
-// outliveScript lets a command continue after the SSH session ends. Its output goes to a file, because the session's output
-// streams no longer work then.
+// outliveScript lets a command continue after the SSH session ends. Its output goes to a file, because the session's
+// output streams no longer work then.
 const outliveScript = `log=$(mktemp) && trap 'rm -f "$log"' EXIT || exit
 ( %s
 ) >"$log" 2>&1 </dev/null

@@ -42,7 +42,8 @@ func (h hop) String() string { return h.user + "@" + net.JoinHostPort(h.address,
 // maxHops limits the number of bastions, so that a ProxyJump loop in ssh_config ends.
 const maxHops = 8
 
-// route returns the hops to a host, with the bastions first. A bastion in the cluster file overrides ssh_config's ProxyJump.
+// route returns the hops to a host, with the bastions first. A bastion in the cluster file overrides ssh_config's
+// ProxyJump.
 func (c *Connector) route(ctx context.Context, s *config.SSH, from sshConfig) ([]hop, error) {
 	return c.routeThrough(ctx, s, from, maxHops)
 }
@@ -67,7 +68,8 @@ func (c *Connector) routeThrough(ctx context.Context, s *config.SSH, from sshCon
 	case s.Bastion != nil:
 		before = append(before, s.Bastion)
 	case settings.last("proxycommand", "none") != "none":
-		hop.proxyCommand = strings.NewReplacer("%%", "%", "%h", hop.address, "%n", s.Address, "%p", hop.portString(), "%r", hop.user).
+		hop.proxyCommand = strings.NewReplacer("%%", "%", "%h", hop.address, "%n", s.Address, "%p", hop.portString(),
+			"%r", hop.user).
 			Replace(settings.last("proxycommand", ""))
 	default:
 		for jump := range strings.SplitSeq(settings.last("proxyjump", ""), ",") {
@@ -127,8 +129,9 @@ func parseJump(jump, user string) (*config.SSH, error) {
 	return s, nil
 }
 
-// resolve combines the settings from the cluster file and ssh_config. The cluster file takes precedence. resolve ignores settings
-// that weaken the verification of host keys: StrictHostKeyChecking, VerifyHostKeyDNS and NoHostAuthenticationForLocalhost.
+// resolve combines the settings from the cluster file and ssh_config. The cluster file takes precedence. resolve
+// ignores settings that weaken the verification of host keys: StrictHostKeyChecking, VerifyHostKeyDNS and
+// NoHostAuthenticationForLocalhost.
 func (c *Connector) resolve(s *config.SSH, settings sshSettings) (hop, error) {
 	h := hop{
 		user:           settings.last("user", "root"),

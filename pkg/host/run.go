@@ -63,11 +63,11 @@ func truncate(s string, length int) string {
 	return s[:strings.LastIndexByte(s[:length], ' ')+1]
 }
 
-// Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't 0, it
-// returns a *CommandError. If ctx ends or the output exceeds maxOutput, the command is terminated on the host.
+// Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't
+// 0, it returns a *CommandError. If ctx ends or the output exceeds maxOutput, the command is terminated on the host.
 //
-// The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because the command
-// is visible in the host's process list and in sudo's log.
+// The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because
+// the command is visible in the host's process list and in sudo's log.
 func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	var stdout bytes.Buffer
 	if err := h.collect(ctx, command, stdin, &stdout); err != nil {
@@ -76,13 +76,14 @@ func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reade
 	return strings.TrimSuffix(stdout.String(), "\n"), nil
 }
 
-// Stream is like Output, but writes the output to stdout while the command runs. If stdout is nil, it discards the output.
+// Stream is like Output, but writes the output to stdout while the command runs. If stdout is nil, it discards the
+// output.
 func (h *Conn) Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
 	return h.run(ctx, command.String(), stdin, stdout, endOnCancel)
 }
 
-// Script runs a shell script as root. The script can contain secrets: it's sent through standard input, so it isn't visible in
-// the host's process list or in sudo's log.
+// Script runs a shell script as root. The script can contain secrets: it's sent through standard input, so it isn't
+// visible in the host's process list or in sudo's log.
 func (h *Conn) Script(ctx context.Context, script shell.Command) error {
 	runInput := shell.Script(`script=$(cat); eval "$script" </dev/null`)
 	return ofScript(h.Stream(ctx, runInput, strings.NewReader(script.String()), nil))
@@ -99,8 +100,8 @@ const (
 // pidMark marks the first line that each command writes to standard error, which has its process ID.
 const pidMark = "kubectl-ha-pid "
 
-// prologue precedes every command. It extends PATH, because on some systems sudo's secure_path doesn't include /usr/local/bin. On Flatcar,
-// k0s is in /opt/bin.
+// prologue precedes every command. It extends PATH, because on some systems sudo's secure_path doesn't include
+// /usr/local/bin. On Flatcar, k0s is in /opt/bin.
 const prologue = `echo "` + pidMark + `$$" >&2; export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"` + "\n"
 
 // process is a command on a host.
@@ -169,8 +170,8 @@ func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout 
 	return out.failed()
 }
 
-// asRoot returns a command line that runs the script as root. With exec, there's one process less, and $$ is the leader of the
-// session's process group.
+// asRoot returns a command line that runs the script as root. With exec, there's one process less, and $$ is the leader
+// of the session's process group.
 func (h *Conn) asRoot(script string) string {
 	return "exec " + h.elevate + "sh -c " + shell.Quote(script)
 }
@@ -216,8 +217,8 @@ func exitCode(err error) (int, bool) {
 // endTimeout limits how long Close waits until a canceled command has started, and then until it's terminated.
 const endTimeout = 4 * time.Second
 
-// abandon terminates a canceled command in the background, and Close waits for that. If the command hasn't started yet, it may
-// already be running on the host, so abandon first waits until it has.
+// abandon terminates a canceled command in the background, and Close waits for that. If the command hasn't started yet,
+// it may already be running on the host, so abandon first waits until it has.
 func (h *Conn) abandon(p *process, stderr *stderrTail, cancel onCancel) {
 	h.ending.Go(func() {
 		select {
@@ -264,9 +265,9 @@ func (p *process) wait(ctx context.Context) {
 	}
 }
 
-// endScript terminates the process $pid and its process group. sshd creates a process group for each session. Its leader is our
-// shell, or the sudo that runs it. If the leader is another process, the group also contains processes that aren't ours, so the
-// script only terminates $pid.
+// endScript terminates the process $pid and its process group. sshd creates a process group for each session. Its
+// leader is our shell, or the sudo that runs it. If the leader is another process, the group also contains processes
+// that aren't ours, so the script only terminates $pid.
 const endScript = `
 read -r stat </proc/$pid/stat || exit 0
 set -- ${stat##*) }
@@ -379,7 +380,8 @@ func (s *stderrTail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// takePid removes the prologue's line. It may not be the first one, because a login shell can print something before it.
+// takePid removes the prologue's line. It may not be the first one, because a login shell can print something before
+// it.
 func (s *stderrTail) takePid() {
 	at := bytes.Index(s.tail, []byte(pidMark))
 	if at < 0 {

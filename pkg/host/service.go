@@ -66,8 +66,8 @@ func (s *Service) Restart(ctx context.Context) error {
 	})
 }
 
-// Reload makes the service read its configuration again, without a restart. If there's an error, the service still uses its old
-// configuration.
+// Reload makes the service read its configuration again, without a restart. If there's an error, the service still uses
+// its old configuration.
 func (s *Service) Reload(ctx context.Context) error {
 	return s.do(ctx, "reloading", func(m initsystem.ServiceManager) error {
 		command, err := reloadCommand(m, s.name)
@@ -126,7 +126,8 @@ func (s *Service) DaemonReload(ctx context.Context) error {
 	return nil
 }
 
-// Running reports whether the service is running. It's false if the service is stopped, failed, unknown or waiting for a restart.
+// Running reports whether the service is running. It's false if the service is stopped, failed, unknown or waiting for
+// a restart.
 func (s *Service) Running(ctx context.Context) (bool, error) {
 	m, err := s.host.manager()
 	if err != nil {

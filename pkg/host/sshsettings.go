@@ -64,13 +64,14 @@ type sshConfig struct {
 	options map[string]any // from the cluster file; they take precedence
 }
 
-// settings gets the ssh_config settings for a destination from `ssh -G`, which doesn't connect. rig's own parser fails if
-// ssh_config contains `Match user` or a ProxyCommand. If ssh isn't installed, settings returns OpenSSH's defaults.
+// settings gets the ssh_config settings for a destination from `ssh -G`, which doesn't connect. rig's own parser fails
+// if ssh_config contains `Match user` or a ProxyCommand. If ssh isn't installed, settings returns OpenSSH's defaults.
 func (from sshConfig) settings(ctx context.Context, s *config.SSH) (sshSettings, error) {
 	program, err := exec.LookPath("ssh")
 	if err != nil {
 		if from.file != "" || len(from.options) > 0 {
-			return nil, fmt.Errorf("reading %s: %w: install OpenSSH's client", cmp.Or(from.file, "the options of ssh_config"), err)
+			return nil, fmt.Errorf("reading %s: %w: install OpenSSH's client", cmp.Or(from.file, "the options of "+
+				"ssh_config"), err)
 		}
 		return defaultSettings(s), nil
 	}
@@ -157,8 +158,8 @@ func defaultSettings(s *config.SSH) sshSettings {
 	return settings
 }
 
-// knownHostsFiles returns the known_hosts files. New keys are added to the first one. It treats an empty $SSH_KNOWN_HOSTS like an
-// unset one, while rig would stop verifying host keys.
+// knownHostsFiles returns the known_hosts files. New keys are added to the first one. It treats an empty
+// $SSH_KNOWN_HOSTS like an unset one, while rig would stop verifying host keys.
 func (c *Connector) knownHostsFiles(settings sshSettings) ([]string, error) {
 	if len(c.KnownHosts) > 0 {
 		return expandAll(c.KnownHosts)

@@ -21,8 +21,8 @@ import (
 
 // wire is the connection to a host. It runs commands as the login user, and Host adds sudo.
 //
-// StartProcess ignores the end of its context, because the host may already have started the process. So Host waits until the
-// process has started, and then terminates it. If the process has a Close method, that closes its session.
+// StartProcess ignores the end of its context, because the host may already have started the process. So Host waits
+// until the process has started, and then terminates it. If the process has a Close method, that closes its session.
 type wire interface {
 	protocol.ProcessStarter
 	// dial connects from the host.
@@ -34,9 +34,10 @@ type wire interface {
 
 // sshWire connects with Go's SSH client, golang.org/x/crypto/ssh.
 //
-// We don't use rig's own SSH connection, because it isn't safe. It adds unknown host keys to known_hosts without asking. An empty
-// $SSH_KNOWN_HOSTS or ssh_config can turn verification off. If it can't open a session, it reconnects without telling us, so
-// checking the key beforehand doesn't help. sshWire verifies the host key of the connection that it uses, and never reconnects.
+// We don't use rig's own SSH connection, because it isn't safe. It adds unknown host keys to known_hosts without
+// asking. An empty $SSH_KNOWN_HOSTS or ssh_config can turn verification off. If it can't open a session, it reconnects
+// without telling us, so checking the key beforehand doesn't help. sshWire verifies the host key of the connection that
+// it uses, and never reconnects.
 type sshWire struct {
 	client *hopClient
 	before []io.Closer // connections to the bastions, in order
@@ -111,8 +112,8 @@ type hopClient struct {
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// enter logs in to one hop. If the host key is unknown, the first attempt fails. After the user has accepted the key, enter tries
-// again.
+// enter logs in to one hop. If the host key is unknown, the first attempt fails. After the user has accepted the key,
+// enter tries again.
 func (c *Connector) enter(limit *stopwatch, hop hop, dial dialFunc) (*hopClient, error) {
 	known, err := hop.knownKeys()
 	if err != nil {
@@ -181,7 +182,8 @@ func dialError(ctx context.Context, hop hop, err error) error {
 	return &UnreachableError{explainDialError(ctx, hop, err), addressIn(err)}
 }
 
-// addressIn returns the IP address in a network error, or an invalid one. That's how we learn where a name or an alias leads.
+// addressIn returns the IP address in a network error, or an invalid one. That's how we learn where a name or an alias
+// leads.
 func addressIn(err error) netip.Addr {
 	var failed *net.OpError
 	if errors.As(err, &failed) {
@@ -227,14 +229,14 @@ func loginError(ctx context.Context, hop hop, ids *identities, err error) error 
 		return &UnreachableError{fmt.Errorf("%w: the host accepts connections, but doesn't complete the SSH handshake",
 			context.Cause(ctx)), addressIn(err)}
 	case isRefusedLogin(err):
-		return fmt.Errorf("user %q: the host accepts none of the keys (%s): add one to its authorized_keys, or set keyPath to "+
-			"another key", hop.user, ids.describe())
+		return fmt.Errorf("user %q: the host accepts none of the keys (%s): add one to its authorized_keys, or set "+
+			"keyPath to another key", hop.user, ids.describe())
 	}
 	return err
 }
 
-// isRefusedLogin reports whether the host refused the login. It has to compare texts, because x/crypto has no error types for
-// this.
+// isRefusedLogin reports whether the host refused the login. It has to compare texts, because x/crypto has no error
+// types for this.
 func isRefusedLogin(err error) bool {
 	return strings.Contains(err.Error(), "unable to authenticate") ||
 		strings.Contains(err.Error(), "Too many authentication failures")
@@ -243,7 +245,8 @@ func isRefusedLogin(err error) bool {
 // errNoAnswer is the cause of a context that ended because a host took too long.
 var errNoAnswer = errors.New("no response")
 
-// stopwatch limits the time for connecting to a host. It doesn't count the time that the user takes to answer questions.
+// stopwatch limits the time for connecting to a host. It doesn't count the time that the user takes to answer
+// questions.
 type stopwatch struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -271,18 +274,19 @@ func (s *stopwatch) paused(f func(ctx context.Context) error) error {
 	return f(s.ctx)
 }
 
-// whileAlive returns a context that also ends with the connection. Otherwise, requests could hang forever: x/crypto never returns
-// if we open a session or a connection at the moment when the SSH connection ends (mux.openChannel, after mux.loop has dropped
-// all channels).
+// whileAlive returns a context that also ends with the connection. Otherwise, requests could hang forever: x/crypto
+// never returns if we open a session or a connection at the moment when the SSH connection ends (mux.openChannel, after
+// mux.loop has dropped all channels).
 func (w *sshWire) whileAlive(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(w.alive, func() { cancel(w.lost()) })
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// StartProcess runs a command in its own session. If the connection ends, it returns immediately, for the same reason as
-// whileAlive.
-func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reader, stdout, stderr io.Writer) (protocol.Waiter, error) {
+// StartProcess runs a command in its own session. If the connection ends, it returns immediately, for the same reason
+// as whileAlive.
+func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reader, stdout,
+	stderr io.Writer) (protocol.Waiter, error) {
 	type started struct {
 		process protocol.Waiter
 		err     error
@@ -408,10 +412,10 @@ func (w *sshWire) watch() {
 	w.end(err)
 }
 
-// probe ends the connection if the host no longer responds, for example because it's frozen or the network is down. When the host
-// has sent nothing for a while, probe sends a keepalive request. Any data from the host counts as a response, because on a slow
-// connection the request can wait behind other data. Time during which this process was suspended counts too, because its locks
-// on the host may have expired.
+// probe ends the connection if the host no longer responds, for example because it's frozen or the network is down.
+// When the host has sent nothing for a while, probe sends a keepalive request. Any data from the host counts as a
+// response, because on a slow connection the request can wait behind other data. Time during which this process was
+// suspended counts too, because its locks on the host may have expired.
 func (w *sshWire) probe() {
 	ticks := time.NewTicker(keepAlive)
 	defer ticks.Stop()

@@ -10,8 +10,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// sameFileScript checks whether $path has $size bytes with the SHA-256 $sum. If so, it sets the mode. If not, it exits with
-// exitNotExist. Another user's file never counts, because that user could change it later.
+// sameFileScript checks whether $path has $size bytes with the SHA-256 $sum. If so, it sets the mode. If not, it exits
+// with exitNotExist. Another user's file never counts, because that user could change it later.
 const sameFileScript = shell.FileFunctions + `set -eu
 open_file "$path" && [ -O "$opened" ] && [ "$(stat -L -c %s "$opened")" -eq "$size" ] || exit $missing
 got=$(sha256sum <&3)
@@ -33,8 +33,8 @@ chmod "${mode:-0644}" "$part"
 end_file
 `
 
-// Upload copies size bytes to a file on the host, as root. It verifies the SHA-256 on the host, and then replaces the file
-// atomically. If root's file already has this content, it only sets the mode. Mode 0 stands for 0644.
+// Upload copies size bytes to a file on the host, as root. It verifies the SHA-256 on the host, and then replaces the
+// file atomically. If root's file already has this content, it only sets the mode. Mode 0 stands for 0644.
 // The directory has to exist.
 //
 // progress receives the number of bytes sent so far, from another goroutine. It may be nil.

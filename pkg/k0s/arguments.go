@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// parseFlags returns all values of the flags on a command line of k0s, by their long names without dashes. A flag without a value is "true".
+// parseFlags returns all values of the flags on a command line of k0s, by their long names without dashes. A flag
+// without a value is "true".
 func parseFlags(args []string) map[string][]string {
 	long := map[string]string{"-c": "config", "-d": "debug", "-e": "env", "-l": "logging", "-v": "verbose"}
 	flags := map[string][]string{}
@@ -33,19 +34,22 @@ func parseFlags(args []string) map[string][]string {
 // extraArgs ends the names of flags whose values are flags of another program.
 const extraArgs = "-extra-args"
 
-// persistentFlags returns the flags that change how k0s runs, with sorted lists. It leaves out those that only matter when k0s is installed
-// or joins, k0s's defaults, and the data directory, which Instance adds.
+// persistentFlags returns the flags that change how k0s runs, with sorted lists. It leaves out those that only matter
+// when k0s is installed or joins, k0s's defaults, and the data directory, which Instance adds.
 func persistentFlags(args []string) map[string]string {
 	flags := map[string]string{}
 	for name, values := range parseFlags(args) {
 		value := values[len(values)-1]
 		switch {
-		case slices.Contains([]string{"force", "env", "start", "token-file", "data-dir"}, name), name == "config" && value == ConfigPath:
+		case slices.Contains([]string{"force", "env", "start", "token-file", "data-dir"}, name), name == "config" &&
+			value == ConfigPath:
 			continue
 		case slices.Contains([]string{"labels", "taints", "disable-components", "feature-gates", "logging"}, name):
 			items := strings.Split(strings.ReplaceAll(strings.Join(values, ","), `"`, ""), ",")
 			if name == "logging" { // `k0s install` adds the default levels of all other components
-				items = slices.DeleteFunc(items, func(item string) bool { return strings.HasSuffix(item, "=info") || strings.HasSuffix(item, "=1") })
+				items = slices.DeleteFunc(items, func(item string) bool {
+					return strings.HasSuffix(item, "=info") || strings.HasSuffix(item, "=1")
+				})
 			}
 			slices.Sort(items)
 			value = strings.Join(items, ",")
@@ -59,8 +63,8 @@ func persistentFlags(args []string) map[string]string {
 	return flags
 }
 
-// Changes compares the installation with the command line of a running k0s. It returns one line for each flag that would be added (+),
-// removed (-) or changed. show returns a value without its secrets.
+// Changes compares the installation with the command line of a running k0s. It returns one line for each flag that
+// would be added (+), removed (-) or changed. show returns a value without its secrets.
 func (i Install) Changes(running []string, show func(name, value string) string) []string {
 	desired, current := persistentFlags(i.Args()), persistentFlags(running)
 	var lines []string

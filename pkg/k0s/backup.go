@@ -33,16 +33,18 @@ const (
 	backupCA       = "pki/ca.crt"
 )
 
-// backupNeeds lists the files without which a restored control plane wouldn't be the same cluster. k0s creates everything else again.
+// backupNeeds lists the files without which a restored control plane wouldn't be the same cluster. k0s creates
+// everything else again.
 func backupNeeds() []string {
-	return []string{backupSnapshot, backupConfig, backupCA, "pki/ca.key", "pki/sa.key", "pki/etcd/ca.crt", "pki/etcd/ca.key"}
+	return []string{backupSnapshot, backupConfig, backupCA, "pki/ca.key", "pki/sa.key", "pki/etcd/ca.crt",
+		"pki/etcd/ca.key"}
 }
 
 // maxBackupText limits the size of the files that ReadBackup returns. Real ones have a few kilobytes.
 const maxBackupText = 1 << 20
 
-// ReadBackup reads a backup to its end and verifies it: the archive's checksum, the checksum of the etcd snapshot, and that the CA keys
-// and k0s.yaml are in it.
+// ReadBackup reads a backup to its end and verifies it: the archive's checksum, the checksum of the etcd snapshot, and
+// that the CA keys and k0s.yaml are in it.
 func ReadBackup(from io.Reader) (Backup, error) {
 	b, err := readBackup(from)
 	if errors.Is(err, gzip.ErrHeader) {
@@ -129,15 +131,15 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 	return nil
 }
 
-// backupScript runs a `k0s backup` command. k0s writes etcd's snapshot to a temporary folder first, and leaves it there if it's
-// terminated.
+// backupScript runs a `k0s backup` command. k0s writes etcd's snapshot to a temporary folder first, and leaves it there
+// if it's terminated.
 const backupScript = `temp=$(mktemp -d) || exit 1
 trap 'rm -rf "$temp"' EXIT
 trap 'exit 1' HUP INT TERM
 TMPDIR=$temp %s`
 
-// Backup streams a backup of this controller to out, and verifies it. It needs no quorum, but k0s has to run. If there's an error,
-// discard what was written to out.
+// Backup streams a backup of this controller to out, and verifies it. It needs no quorum, but k0s has to run. If
+// there's an error, discard what was written to out.
 func (n *Instance) Backup(ctx context.Context, out io.Writer) (Backup, error) {
 	copied, copying := io.Pipe()
 	var taken Backup

@@ -13,8 +13,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// EnvironmentPath is the file with the environment variables of k0s's service. The variables can contain secrets, and only root
-// can read this file. Command lines would show them in ps and in sudo's log, and every user can read a systemd unit.
+// EnvironmentPath is the file with the environment variables of k0s's service. The variables can contain secrets, and
+// only root can read this file. Command lines would show them in ps and in sudo's log, and every user can read a
+// systemd unit.
 const EnvironmentPath = "/etc/k0s/kubectl-ha.env"
 
 // The variables are in a drop-in, because `k0s install` rewrites the unit itself.
@@ -95,7 +96,8 @@ func parseUnitEnvironment(text string) map[string]string {
 	return variables
 }
 
-// EnvironmentChanges returns one line for each variable that the installation would add (+), remove (-) or change. It leaves out the values.
+// EnvironmentChanges returns one line for each variable that the installation would add (+), remove (-) or change. It
+// leaves out the values.
 func (i Install) EnvironmentChanges(current map[string]string) []string {
 	wanted := map[string]string{}
 	for _, variable := range parseFlags(i.Flags)["env"] {

@@ -18,8 +18,8 @@ const formerDir = "/etc/k0s/kubectl-ha.former"
 // The marker lists the version of etcd before the update, and the binaries that the update knows. If `k0s reset` has
 // deleted it, or if someone has installed another binary, the saved settings are void.
 //
-// Once all members run a newer minor version of etcd, they store that as the cluster's version, and the older etcd refuses
-// their data. This searches the database for it, because etcd may not be running.
+// Once all members run a newer minor version of etcd, they store that as the cluster's version, and the older etcd
+// refuses their data. This searches the database for it, because etcd may not be running.
 const formerChecks = `dir=` + formerDir + ` marker=$data/kubectl-ha.update
 identify() { stat -L -c 'binary %s %Y' "$@"; }
 etcd_version() { "$data/bin/etcd" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\).*/\1/p'; }
@@ -34,9 +34,9 @@ etcd_upgraded() {
 //go:embed former.sh
 var formerScript string
 
-// KeepFormer saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an interrupted update
-// has already saved them, it keeps those, because they're the last ones that worked. It returns an error if the disk is too full to
-// restart k0s.
+// KeepFormer saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an
+// interrupted update has already saved them, it keeps those, because they're the last ones that worked. It returns an
+// error if the disk is too full to restart k0s.
 func (n *Instance) KeepFormer(ctx context.Context, service string, files ...string) error {
 	if _, err := n.former(ctx, "keep", service, files); err != nil {
 		return fmt.Errorf("saving k0s's current settings: %w", err)

@@ -67,7 +67,8 @@ func (n *Instance) Install(ctx context.Context, install Install) error {
 	return nil
 }
 
-// Reinstall replaces the service of a host that has joined a cluster, including the environment variables from k0sctl. It doesn't restart k0s.
+// Reinstall replaces the service of a host that has joined a cluster, including the environment variables from k0sctl.
+// It doesn't restart k0s.
 func (n *Instance) Reinstall(ctx context.Context, install Install) error {
 	file := units + install.service() + k0sctlDropIn
 	command := shell.Format("[ ! -e %[1]s ] || sed -i '/^Environment=/d' %[1]s", file)
@@ -97,8 +98,8 @@ func (n *Instance) Start(ctx context.Context) error {
 	return nil
 }
 
-// reset runs its arguments, and keeps etcd's own disk in place. k0s would delete a link to it, or unmount it, and leave the
-// data there (k0s v1.36.3, pkg/cleanup/directories.go). A new member's data would then vanish at the next boot.
+// reset runs its arguments, and keeps etcd's own disk in place. k0s would delete a link to it, or unmount it, and leave
+// the data there (k0s v1.36.3, pkg/cleanup/directories.go). A new member's data would then vanish at the next boot.
 const reset = `etcd=${member%/*} held=/run/kubectl-ha/etcd-disk link=
 if [ -L "$etcd" ]; then
 	link=$(readlink "$etcd")
@@ -115,8 +116,9 @@ fi
 [ $code = 0 ] || exit $code
 rm -rf "$member"`
 
-// Reset runs `k0s reset`, which deletes k0s's data but not the k0s binary. k0s must be stopped. If the connection breaks, the
-// reset continues on the host. The next call then waits for it, because two resets at the same time interfere.
+// Reset runs `k0s reset`, which deletes k0s's data but not the k0s binary. k0s must be stopped. If the connection
+// breaks, the reset continues on the host. The next call then waits for it, because two resets at the same time
+// interfere.
 func (n *Instance) Reset(ctx context.Context) error {
 	args := []string{n.binary(), "reset"}
 	if n.KubeletRootDir != "" {

@@ -71,8 +71,8 @@ func (n *Instance) run(ctx context.Context, args ...string) (string, error) {
 	return n.Conn.Output(ctx, shell.Exec(append([]string{n.binary()}, args...)...), nil)
 }
 
-// runIn runs a k0s command with --data-dir, if that isn't the default. Don't use it for version, status, start and stop: they
-// don't have this flag (k0s v1.36.3, cmd).
+// runIn runs a k0s command with --data-dir, if that isn't the default. Don't use it for version, status, start and
+// stop: they don't have this flag (k0s v1.36.3, cmd).
 func (n *Instance) runIn(ctx context.Context, args ...string) (string, error) {
 	return n.run(ctx, n.inDataDir(args)...)
 }
@@ -117,8 +117,8 @@ const clientCertificateScript = `trap 'rm -f -- "$file.crt" "$file.key"' EXIT
 trap 'exit 1' HUP INT TERM
 { "$@" --certificate-expires-after 87600h || "$@"; } >/dev/null && cat -- "$file.crt" "$file.key"`
 
-// ClientCertificate creates a client certificate for a user without groups, and returns it with its key. It's valid for ten years, or
-// for one year with k0s before v1.33.
+// ClientCertificate creates a client certificate for a user without groups, and returns it with its key. It's valid for
+// ten years, or for one year with k0s before v1.33.
 func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, error) {
 	create := n.inDataDir([]string{n.binary(), "kubeconfig", "create", user})
 	script := shell.Script(clientCertificateScript, create...).With("file", n.PKI(user))
@@ -129,8 +129,8 @@ func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, 
 	return []byte(out + "\n"), nil
 }
 
-// HasEtcdData reports whether the host has an etcd database. If it does, k0s ignores a join token and continues as the same etcd
-// member (k0s v1.36.3, cmd/controller).
+// HasEtcdData reports whether the host has an etcd database. If it does, k0s ignores a join token and continues as the
+// same etcd member (k0s v1.36.3, cmd/controller).
 func (n *Instance) HasEtcdData(ctx context.Context) (bool, error) {
 	file := path.Join(n.dataDir(), "etcd", "member", "snap", "db")
 	out, err := n.Conn.Output(ctx, shell.Format("if [ -e %s ]; then echo yes; else echo no; fi", file), nil)

@@ -9,8 +9,8 @@ import (
 	"regexp"
 )
 
-// serverPattern matches the line with the API server's URL in a kubeconfig from k0s. Its groups are the text before the URL, the
-// URL, and the text after it.
+// serverPattern matches the line with the API server's URL in a kubeconfig from k0s. Its groups are the text before the
+// URL, the URL, and the text after it.
 var serverPattern = regexp.MustCompile(`(?m)^([ \t]*server:[ \t]+["']?)([^\s"'#]+)(["']?[ \t]*(?:[ \t]#.*)?\r?)$`)
 
 func (n *Instance) kubeletConfig() string { return path.Join(n.dataDir(), "kubelet.conf") }

@@ -12,17 +12,19 @@ import (
 )
 
 // recentLog prints k0s's recent log. With OpenRC, it's a file.
-const recentLog = `journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService + ` || tail -n 20000 /var/log/k0s.err`
+const recentLog = `journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService +
+	` || tail -n 20000 /var/log/k0s.err`
 
 // currentLog prints the log of $service since its last start.
 const currentLog = `journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --value "$service")"`
 
-// onlyErrors keeps the lines that can say why a process has ended. k0s's log contains the output of its components, which can have thousands
-// of other lines.
+// onlyErrors keeps the lines that can say why a process has ended. k0s's log contains the output of its components,
+// which can have thousands of other lines.
 const onlyErrors = `grep -aE 'Error: |panic: |level=(error|fatal|ERROR)|F[0-9]{4} |command failed|` +
 	`level\\":\\"(fatal|panic)|flag provided|Failed to start: ' | tail -n 200`
 
-// LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it returns "".
+// LastError returns the last error in k0s's recent log that explains why a component doesn't run. If there's none, it
+// returns "".
 func (n *Instance) LastError(ctx context.Context) string {
 	return n.lastErrorIn(ctx, shell.Script(recentLog))
 }
@@ -49,8 +51,9 @@ func (n *Instance) lastErrorIn(ctx context.Context, command shell.Command) strin
 	return lastError(log)
 }
 
-// lastError prefers errors with which a process has ended. If etcd doesn't run, that's also why the API server doesn't. If one of them doesn't run,
-// k0s gives up after a while, and that error only says so. With any other error, k0s ends before it starts them.
+// lastError prefers errors with which a process has ended. If etcd doesn't run, that's also why the API server doesn't.
+// If one of them doesn't run, k0s gives up after a while, and that error only says so. With any other error, k0s ends
+// before it starts them.
 func lastError(log string) string {
 	last := map[string]string{} // by component
 	var other string
@@ -80,8 +83,8 @@ func lastError(log string) string {
 // logField matches a field of k0s's log, such as level=info or msg="a text".
 var logField = regexp.MustCompile(`(\w+)=("(?:[^"\\]|\\.)*"|\S*)`)
 
-// parseLine returns the error in a line of k0s's log, or "". The component is empty for k0s itself. If fatal is set, a process has ended with that
-// error.
+// parseLine returns the error in a line of k0s's log, or "". The component is empty for k0s itself. If fatal is set, a
+// process has ended with that error.
 func parseLine(line string) (component, text string, fatal bool) {
 	if text, found := strings.CutPrefix(line, "Error: "); found {
 		return "", text, true
@@ -107,7 +110,8 @@ func parseLine(line string) (component, text string, fatal bool) {
 	return component, text, strings.EqualFold(fields["level"], "fatal")
 }
 
-// failedCommand matches the last line of a Kubernetes component that ends: E1223 07:00:00.000000 123 run.go:72] "command failed" err="...".
+// failedCommand matches the last line of a Kubernetes component that ends: E1223 07:00:00.000000 123 run.go:72]
+// "command failed" err="...".
 var failedCommand = regexp.MustCompile(`^[EF]\d{4} .*?\] (?:"command failed" err=("(?:[^"\\]|\\.)*"))?(.*)`)
 
 // cause returns the reason in a component's output why it ends, or "".

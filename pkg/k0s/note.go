@@ -16,7 +16,8 @@ import (
 )
 
 // Note tells the next run how far an interrupted recovery, restore or move has come. It's in etcd's data, so it
-// disappears with that data. The host may have been repaired since, so compare the note with the host before you use it.
+// disappears with that data. The host may have been repaired since, so compare the note with the host before you use
+// it.
 type Note struct {
 	Cluster string    `json:"cluster"` // fingerprint of the cluster's CA
 	Began   time.Time `json:"began"`   // when the first run began
@@ -52,7 +53,8 @@ timeout 600 flock 9 || { echo "another command is still working on etcd's data" 
 stamp() { (cd "$member/wal" && set -- *.wal && shift $(($# - 1)) && sha256sum "$1") 2>/dev/null; }
 `
 
-// noteWork writes $note before the rest of the script, and again with a stamp when the script and process $pid have ended.
+// noteWork writes $note before the rest of the script, and again with a stamp when the script and process $pid have
+// ended.
 const noteWork = `write() {
 	[ -d "$member" ] || return 0
 	file=$member/` + noteName + `

@@ -48,14 +48,14 @@ func (n *Instance) CheckCopy(ctx context.Context) error {
 	}
 	const reserve = 100 << 10
 	if free < needed+reserve {
-		return fmt.Errorf("a copy of etcd's data needs %d MB in %s, but only %d MB are free: delete files that you don't need",
-			(needed+reserve)>>10, keptDir, free>>10)
+		return fmt.Errorf("a copy of etcd's data needs %d MB in %s, but only %d MB are free: delete files that you "+
+			"don't need", (needed+reserve)>>10, keptDir, free>>10)
 	}
 	return nil
 }
 
-// keep defines a function that copies the data to the folder $1, with $2 as another flag for cp. The folder only appears
-// once it's complete. It contains the targets of links, because a link would be no copy.
+// keep defines a function that copies the data to the folder $1, with $2 as another flag for cp. The folder only
+// appears once it's complete. It contains the targets of links, because a link would be no copy.
 const keep = `keep() {
 	mkdir -p -m 0700 "${1%/*}" && rm -rf "${1%/*}"/etcd-*.part && mkdir -m 0700 "$1.part" &&
 		cp -RLp $2 "$member" "$1.part/member" && rm -f "$1.part/member/` + noteName + `" &&
@@ -71,8 +71,8 @@ func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
 	return nil
 }
 
-// moveData uses hard links if it can, which need no space. It deletes the database first, because k0s takes any data with
-// a database for complete.
+// moveData uses hard links if it can, which need no space. It deletes the database first, because k0s takes any data
+// with a database for complete.
 const moveData = keep + `[ -e "$member/snap/db" ] || exit 0
 { keep "$1" -l 2>/dev/null || keep "$1"; } && rm -f "$member/snap/db" && rm -rf "$member"`
 
@@ -96,7 +96,8 @@ chown -hR "$(stat -c %u:%g "$member/snap")" "$member"
 [ $code -eq 143 ] || exit $code`
 
 // IsolateEtcd runs the host's etcd without the other members, until the reader ends. etcd then has only this member. It
-// only listens on the loopback interface, and both of its ports need a client certificate. The note stays with the data.
+// only listens on the loopback interface, and both of its ports need a client certificate. The note stays with the
+// data.
 func (n *Instance) IsolateEtcd(ctx context.Context, name string, note Note, until io.Reader) error {
 	pki := func(file string) string { return n.PKI("etcd", file) }
 	const clients = "https://127.0.0.1:2379"
@@ -113,8 +114,8 @@ func (n *Instance) IsolateEtcd(ctx context.Context, name string, note Note, unti
 	return nil
 }
 
-// halt stops the controller's service. While etcd has no quorum, `k0s stop` would wait half a minute for the API server,
-// which waits for etcd. So this kills both until the service has stopped.
+// halt stops the controller's service. While etcd has no quorum, `k0s stop` would wait half a minute for the API
+// server, which waits for etcd. So this kills both until the service has stopped.
 const halt = `if [ -d /run/systemd/system ]; then
 	systemctl stop ` + ControllerService + ` 9>&- &
 else
@@ -130,8 +131,8 @@ while kill -0 $stopping 2>/dev/null; do
 done
 wait $stopping`
 
-// Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after a
-// power failure. The note stays with the data.
+// Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after
+// a power failure. The note stays with the data.
 func (n *Instance) Halt(ctx context.Context, note Note) error {
 	if err := n.withNote(ctx, note, shell.Script(halt), nil); err != nil {
 		return fmt.Errorf("stopping k0s: %w", err)

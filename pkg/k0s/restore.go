@@ -33,8 +33,8 @@ const placeBackup = `mkdir -p "${member%/*}" && mv "$staged/etcd/member" "$membe
 
 // Restore restores a backup on a host without etcd data, and writes its k0s.yaml. The note stays with the data.
 //
-// The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from there.
-// etcd's revision advances, so that clients of the lost control plane read everything again.
+// The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from
+// there. etcd's revision advances, so that clients of the lost control plane read everything again.
 func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte, note Note) error {
 	changed, changing := io.Pipe()
 	defer changed.Close()

@@ -91,8 +91,8 @@ func (n *Instance) scheduleFiles(s BackupSchedule) map[string]string {
 			"KEEP": strconv.Itoa(s.Keep), "COPY_COMMAND": s.Copy, "NEEDED_FILES": strings.Join(backupNeeds(), " "),
 		})),
 		scheduleScriptPath: scheduleScript,
-		// Without the settings, for example after the host has left the cluster, the service does nothing. If a copy command hangs, it's
-		// terminated before the next backup.
+		// Without the settings, for example after the host has left the cluster, the service does nothing. If a copy
+		// command hangs, it's terminated before the next backup.
 		scheduleUnit: fmt.Sprintf(`[Unit]
 Description=Back up the k0s control plane
 ConditionPathExists=%s
@@ -162,7 +162,8 @@ func (n *Instance) HasBackupSchedule(ctx context.Context, s BackupSchedule) (boo
 			return false, fmt.Errorf("reading the backup schedule: %w", err)
 		}
 	}
-	out, err := n.Conn.Output(ctx, shell.Script("if systemctl is-active --quiet "+BackupService+".timer; then echo yes; fi"), nil)
+	out, err := n.Conn.Output(ctx, shell.Script("if systemctl is-active --quiet "+BackupService+".timer; then echo "+
+		"yes; fi"), nil)
 	if err != nil {
 		return false, fmt.Errorf("checking the backup timer: %w", err)
 	}
@@ -204,7 +205,8 @@ fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + 
 	return nil
 }
 
-// BackupScheduleWorks reports whether the last scheduled backup succeeded, and was taken after the last change to the schedule.
+// BackupScheduleWorks reports whether the last scheduled backup succeeded, and was taken after the last change to the
+// schedule.
 func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
 	const command = `if [ -n "$(find ` + BackupDir + ` -name '*.tar.gz' -newer ` + schedulePath + ` 2>/dev/null)" ] &&
 	! systemctl is-failed --quiet ` + BackupService + `; then echo yes; fi`

@@ -50,7 +50,8 @@ echo end`
 
 // Service returns how the service with this name runs.
 func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
-	out, err := n.Conn.Output(ctx, shell.Script(serviceScript).With("service", name).With("binary", n.binary()).With("data", n.dataDir()), nil)
+	out, err := n.Conn.Output(ctx, shell.Script(serviceScript).With("service", name).With("binary",
+		n.binary()).With("data", n.dataDir()), nil)
 	lines := strings.SplitN(out, "\n", 4)
 	if err == nil && len(lines) < 4 {
 		err = io.ErrUnexpectedEOF
@@ -71,13 +72,14 @@ func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
 	}, nil
 }
 
-// crashScript prints the processes that keep ending. k0s starts a component again if it ends (k0s v1.36.3, pkg/supervisor).
+// crashScript prints the processes that keep ending. k0s starts a component again if it ends (k0s v1.36.3,
+// pkg/supervisor).
 const crashScript = `[ -d /run/systemd/system ] || exit 0
 systemctl -q is-active "$service" || echo k0s
 ` + currentLog + ` | sed -n 's/.*msg="Restarted (2)".*component=\(etcd\|containerd\|kube[a-z-]*\).*/\1/p'`
 
-// Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started. Without systemd, it finds
-// none.
+// Crashing returns "k0s" if the service has ended, and the components that have ended repeatedly since it started.
+// Without systemd, it finds none.
 func (n *Instance) Crashing(ctx context.Context, service string) ([]string, error) {
 	out, err := n.Conn.Output(ctx, shell.Script(crashScript).With("service", service), nil)
 	return strings.Fields(out), err

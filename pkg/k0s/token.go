@@ -32,11 +32,12 @@ func (t Token) String() string { return "token " + t.id }
 // GoString does the same as String, for %#v.
 func (t Token) GoString() string { return t.String() }
 
-// createdTokens returns the path of a file with the tokens that were created on this controller, one per line. Only root can read it.
+// createdTokens returns the path of a file with the tokens that were created on this controller, one per line. Only
+// root can read it.
 func (n *Instance) createdTokens() string { return path.Join(n.dataDir(), "kubectl-ha.tokens") }
 
-// CreateToken creates a join token for the role "controller" or "worker". The host keeps a copy, so that InvalidateTokens finds it even
-// if this process is killed.
+// CreateToken creates a join token for the role "controller" or "worker". The host keeps a copy, so that
+// InvalidateTokens finds it even if this process is killed.
 func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Duration) (Token, error) {
 	create := n.inDataDir([]string{n.binary(), "token", "create", "--role", role, "--expiry", expiry.String()})
 	command := shell.Format(`token=$(%s) && umask 077 && echo "$token" >>%s && echo "$token"`, create, n.createdTokens())
@@ -51,8 +52,8 @@ func (n *Instance) CreateToken(ctx context.Context, role string, expiry time.Dur
 	return token, nil
 }
 
-// InvalidateTokens deletes all tokens from the cluster that CreateToken has created on this host. If one has already expired, that's
-// not an error.
+// InvalidateTokens deletes all tokens from the cluster that CreateToken has created on this host. If one has already
+// expired, that's not an error.
 func (n *Instance) InvalidateTokens(ctx context.Context) error {
 	list, err := n.Conn.ReadFile(ctx, n.createdTokens())
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,7 +67,8 @@ func (n *Instance) InvalidateTokens(ctx context.Context) error {
 		if err != nil {
 			continue // the disk was full, so no host has received it
 		}
-		if _, err := n.runIn(ctx, "token", "invalidate", token.id); err != nil && !strings.Contains(err.Error(), "not found") {
+		if _, err := n.runIn(ctx, "token", "invalidate", token.id); err != nil &&
+			!strings.Contains(err.Error(), "not found") {
 			return fmt.Errorf("invalidating %s: %w", token, err)
 		}
 	}
@@ -88,8 +90,8 @@ func (n *Instance) WriteToken(ctx context.Context, token Token) error {
 	return nil
 }
 
-// UsedTokenNote replaces a used token in the token file. k0s reads that file at every start, so it has to exist. After the host
-// has joined, k0s ignores its content.
+// UsedTokenNote replaces a used token in the token file. k0s reads that file at every start, so it has to exist. After
+// the host has joined, k0s ignores its content.
 const UsedTokenNote = "# the join token was used and removed\n"
 
 // HasToken reports whether the host still has a token from WriteToken.

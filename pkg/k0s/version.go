@@ -15,8 +15,8 @@ type Version struct {
 	K0s                 int
 }
 
-// versionPattern matches the versions of releases, pre-releases and development builds: "v1.36.3+k0s.2", "v1.37.0-alpha.1+k0s.0",
-// "v1.36.3+k0s.2-5-g1a2b3c4". Only versions before 1.0 have no "+k0s".
+// versionPattern matches the versions of releases, pre-releases and development builds: "v1.36.3+k0s.2",
+// "v1.37.0-alpha.1+k0s.0", "v1.36.3+k0s.2-5-g1a2b3c4". Only versions before 1.0 have no "+k0s".
 var versionPattern = regexp.MustCompile(
 	`^v?(\d{1,9})\.(\d{1,9})\.(\d{1,9})(?:-[0-9A-Za-z.-]+)?(\+k0s(?:\.(\d{1,9}))?(?:[.-][0-9A-Za-z.-]*)?)?$`)
 
@@ -47,19 +47,21 @@ func (v Version) Before(other Version) bool {
 	return slices.Compare([]int{v.Major, v.Minor, v.Patch}, []int{other.Major, other.Minor, other.Patch}) < 0
 }
 
-// CheckUpgrade returns an error if a host can't be upgraded from one version to another. Kubernetes supports no downgrades, and no skipped
-// minor versions.
+// CheckUpgrade returns an error if a host can't be upgraded from one version to another. Kubernetes supports no
+// downgrades, and no skipped minor versions.
 func CheckUpgrade(from, to Version) error {
 	switch {
 	case to.Before(from):
 		return fmt.Errorf("can't downgrade k0s from %s to %s: correct the version in the cluster file", from, to)
 	case to.Major > from.Major || to.Minor > from.Minor+1:
-		return fmt.Errorf("can't upgrade k0s from %s to %s at once: upgrade to v%d.%d first", from, to, from.Major, from.Minor+1)
+		return fmt.Errorf("can't upgrade k0s from %s to %s at once: upgrade to v%d.%d first", from, to, from.Major,
+			from.Minor+1)
 	}
 	return nil
 }
 
-// JoinsAsVoter reports whether this version of k0s adds new etcd members as voters instead of learners. If the version is invalid, it's false.
+// JoinsAsVoter reports whether this version of k0s adds new etcd members as voters instead of learners. If the version
+// is invalid, it's false.
 func JoinsAsVoter(version string) bool {
 	v, err := ParseVersion(version)
 	return err == nil && v.Before(Version{Major: 1, Minor: 35, Patch: 5})

@@ -9,15 +9,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// cniDirs are folders that `k0s reset` leaves behind. If the host then joins another cluster, it uses its old pod network.
+// cniDirs are folders that `k0s reset` leaves behind. If the host then joins another cluster, it uses its old pod
+// network.
 const cniDirs = "/etc/cni /opt/cni"
 
 // CNIDirs returns the folders with the pod network's configuration and plugins.
 func CNIDirs() []string { return strings.Fields(cniDirs) }
 
-// leftovers lists the files that `k0s reset` leaves behind. In /etc/k0s, users can have files of their own. So the list only has
-// k0s.yaml, join tokens (also k0sctl's), the service's environment variables, the copies of an interrupted update,
-// and k0s's own containerd.toml.
+// leftovers lists the files that `k0s reset` leaves behind. In /etc/k0s, users can have files of their own. So the list
+// only has k0s.yaml, join tokens (also k0sctl's), the service's environment variables, the copies of an interrupted
+// update, and k0s's own containerd.toml.
 const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` +
 	units + ControllerService + dropIn + ` ` + units + WorkerService + dropIn + ` ` + formerDir + ` /etc/k0s/k0stoken ` +
 	ConfigPath + `.part-* ` + TokenPath + `.part-* ` + EnvironmentPath + `.part-*; do
@@ -50,8 +51,8 @@ rmdir /etc/k0s `+units+ControllerService+dropIns+` `+units+WorkerService+dropIns
 	return nil
 }
 
-// KillContainers kills the containers that k0s's containerd has started. `k0s reset` leaves them running if it can't start containerd,
-// for example on a full disk (k0s v1.36, pkg/cleanup/containers.go).
+// KillContainers kills the containers that k0s's containerd has started. `k0s reset` leaves them running if it can't
+// start containerd, for example on a full disk (k0s v1.36, pkg/cleanup/containers.go).
 func (n *Instance) KillContainers(ctx context.Context) error {
 	if _, err := n.Conn.Output(ctx, killContainers("/run/k0s/containerd.sock"), nil); err != nil {
 		return fmt.Errorf("stopping the remaining containers: %w", err)
@@ -59,8 +60,8 @@ func (n *Instance) KillContainers(ctx context.Context) error {
 	return nil
 }
 
-// killContainers returns a command that kills the shims of the containerd with this socket, and their children. It skips shims in other
-// PID namespaces, which belong to a k0s that runs in a container.
+// killContainers returns a command that kills the shims of the containerd with this socket, and their children. It
+// skips shims in other PID namespaces, which belong to a k0s that runs in a container.
 func killContainers(socket string) shell.Command {
 	return shell.Format(`for shim in $(pgrep -f %s); do
 	[ "$(readlink /proc/$shim/ns/pid)" != "$(readlink /proc/self/ns/pid)" ] || kill -KILL $(pgrep -P $shim) $shim
@@ -82,8 +83,8 @@ func terminate(process string) shell.Command {
 [ "$(cat "/proc/$pid/comm" 2>/dev/null)" != %s ] || kill -TERM "$pid"`, "/run/k0s/"+process+".pid", process)
 }
 
-// EndAPIConnections terminates the host's API server, which closes its connections gracefully. k0s starts it again within
-// seconds. If the API server isn't running, that's not an error.
+// EndAPIConnections terminates the host's API server, which closes its connections gracefully. k0s starts it again
+// within seconds. If the API server isn't running, that's not an error.
 func (n *Instance) EndAPIConnections(ctx context.Context) error {
 	if _, err := n.Conn.Output(ctx, terminate("kube-apiserver"), nil); err != nil {
 		return fmt.Errorf("ending the API server's connections: %w", err)
@@ -91,8 +92,9 @@ func (n *Instance) EndAPIConnections(ctx context.Context) error {
 	return nil
 }
 
-// ReleaseAddress makes k0s's own load balancing give up the virtual address until k0s restarts. Call it right before k0s stops. k0s can
-// hang then, until systemd kills it after 90 seconds. keepalived would keep the address for that time, and forever if k0s doesn't restart.
+// ReleaseAddress makes k0s's own load balancing give up the virtual address until k0s restarts. Call it right before
+// k0s stops. k0s can hang then, until systemd kills it after 90 seconds. keepalived would keep the address for that
+// time, and forever if k0s doesn't restart.
 func (n *Instance) ReleaseAddress(ctx context.Context) error {
 	// k0s starts keepalived again, but only writes its configuration when k0s itself starts.
 	command := shell.Format("rm -f /run/k0s/keepalived.conf\n%s", terminate("keepalived"))

@@ -16,8 +16,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
-// NoteName is the ConfigMap in kube-system with the addresses of the controllers and load balancers. Its entry NoteKey is
-// a cluster file.
+// NoteName is the ConfigMap in kube-system with the addresses of the controllers and load balancers. Its entry NoteKey
+// is a cluster file.
 const (
 	NoteName = "kubectl-ha"
 	NoteKey  = "cluster.yaml"
@@ -91,8 +91,8 @@ func (c *Cluster) WriteNote(ctx context.Context, note Note) error {
 	return c.writeNoteEntries(ctx, map[string]string{NoteKey: note.File, etcdQuotaKey: quota})
 }
 
-// SetLastRemoved stores the name of the host that's being removed. Once nothing else is left of that host, this distinguishes a rerun of
-// the command from a misspelled name.
+// SetLastRemoved stores the name of the host that's being removed. Once nothing else is left of that host, this
+// distinguishes a rerun of the command from a misspelled name.
 func (c *Cluster) SetLastRemoved(ctx context.Context, name string) error {
 	return c.writeNoteEntries(ctx, map[string]string{lastRemovedKey: name})
 }

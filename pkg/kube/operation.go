@@ -22,7 +22,8 @@ const OperationLease = "kubectl-ha"
 // OperationHold is the time after which the Lease expires if its holder doesn't renew it.
 const OperationHold = time.Minute
 
-// leaseTiming has the durations for leader election. renew has to be longer than the restart of a single API server takes.
+// leaseTiming has the durations for leader election. renew has to be longer than the restart of a single API server
+// takes.
 type leaseTiming struct{ hold, renew, retry time.Duration }
 
 func operationTiming() leaseTiming {
@@ -37,25 +38,27 @@ type OperationHeldError struct {
 
 func (e *OperationHeldError) Error() string {
 	holder := regexp.MustCompile(`, boot [^,]*`).ReplaceAllString(e.Holder, "") // only cli.Abandoned needs it
-	return fmt.Sprintf("another command is changing the control plane: %s, since %s. Wait until it's done. If it no longer runs, its "+
-		"lock expires within %s. To delete the lock now, run `kubectl -n %s delete lease %s`", holder,
+	return fmt.Sprintf("another command is changing the control plane: %s, since %s. Wait until it's done. If it no "+
+		"longer runs, its lock expires within %s. To delete the lock now, run `kubectl -n %s delete lease %s`", holder,
 		e.Since.Local().Format(time.DateTime), operationTiming().hold, metav1.NamespaceSystem, OperationLease)
 }
 
 // errLeaseLost is the cause if a command stops because it couldn't renew its Lease.
-var errLeaseLost = errors.New("lost the lock on the control plane, because its Lease couldn't be renewed or was deleted: run the " +
-	"same command again to finish the work")
+var errLeaseLost = errors.New("lost the lock on the control plane, because its Lease couldn't be renewed or was " +
+	"deleted: run the same command again to finish the work")
 
-// LockOperation takes the Lease, so that no other command can change the control plane. If another command holds it, it returns
-// an OperationHeldError. The returned context ends if the Lease is lost, and release releases the Lease.
+// LockOperation takes the Lease, so that no other command can change the control plane. If another command holds it, it
+// returns an OperationHeldError. The returned context ends if the Lease is lost, and release releases the Lease.
 //
-// abandoned reports whether a holder no longer exists, for example because its process on this machine was killed. LockOperation
-// then takes the Lease without waiting until it expires.
-func (c *Cluster) LockOperation(ctx context.Context, holder string, abandoned func(holder string) bool) (locked context.Context, release func(), err error) {
+// abandoned reports whether a holder no longer exists, for example because its process on this machine was killed.
+// LockOperation then takes the Lease without waiting until it expires.
+func (c *Cluster) LockOperation(ctx context.Context, holder string,
+	abandoned func(holder string) bool) (locked context.Context, release func(), err error) {
 	return c.lockOperation(ctx, holder, abandoned, operationTiming())
 }
 
-func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned func(string) bool, timing leaseTiming) (context.Context, func(), error) {
+func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned func(string) bool,
+	timing leaseTiming) (context.Context, func(), error) {
 	if err := c.ClearOperation(ctx, abandoned); err != nil {
 		return nil, nil, err
 	}
@@ -97,7 +100,8 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 	case err = <-permanent:
 		err = fmt.Errorf("locking the control plane: %w", err)
 	case <-time.After(timing.hold + 2*timing.retry):
-		err = errors.New("locking the control plane: can't take its Lease: check it with `kubectl -n kube-system get lease kubectl-ha`")
+		err = errors.New("locking the control plane: can't take its Lease: check it with " +
+			"`kubectl -n kube-system get lease kubectl-ha`")
 	}
 	release()
 	return nil, nil, err
@@ -157,16 +161,16 @@ func (c *Cluster) Operation(ctx context.Context, abandoned func(holder string) b
 	return Operation{Interrupted: *lease.Spec.HolderIdentity}, nil
 }
 
-// OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have changed since
-// they were checked.
+// OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have
+// changed since they were checked.
 type OutdatedError struct{}
 
 func (*OutdatedError) Error() string {
 	return "another command has changed the control plane in the meantime: run the same command again"
 }
 
-// CheckNoOperationSince returns an OutdatedError if another command has released the Lease since the given time. It ignores times in the
-// future, so that a wrong clock on the other machine can't block commands.
+// CheckNoOperationSince returns an OutdatedError if another command has released the Lease since the given time. It
+// ignores times in the future, so that a wrong clock on the other machine can't block commands.
 func (c *Cluster) CheckNoOperationSince(ctx context.Context, since time.Time) error {
 	lease, err := c.operationLease(ctx)
 	if err != nil {
@@ -192,8 +196,9 @@ func (c *Cluster) CheckUnlockedSince(ctx context.Context, since time.Time) error
 	return nil
 }
 
-// RecordOperation is for commands that started while the API was down, and so don't hold the Lease. It updates the Lease as if it was just
-// released, so that CheckNoOperationSince notices them. It doesn't change a Lease that has a holder.
+// RecordOperation is for commands that started while the API was down, and so don't hold the Lease. It updates the
+// Lease as if it was just released, so that CheckNoOperationSince notices them. It doesn't change a Lease that has a
+// holder.
 func (c *Cluster) RecordOperation(ctx context.Context) error {
 	lease, err := c.operationLease(ctx)
 	if err != nil || lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity != "" {
@@ -224,7 +229,8 @@ func heldBy(lease *coordinationv1.Lease, abandoned func(holder string) bool, now
 	return held
 }
 
-// ClearOperation returns an error if another command holds the Lease. If its holder no longer exists, it releases the Lease.
+// ClearOperation returns an error if another command holds the Lease. If its holder no longer exists, it releases the
+// Lease.
 func (c *Cluster) ClearOperation(ctx context.Context, abandoned func(holder string) bool) error {
 	lease, err := c.operationLease(ctx)
 	if err != nil {

@@ -1,4 +1,5 @@
-// Package lbclient sends requests to ha-lb-helper on an HAProxy host. The syncer uses it, and the plugins use it to test the syncer's key.
+// Package lbclient sends requests to ha-lb-helper on an HAProxy host. The syncer uses it, and the plugins use it to
+// test the syncer's key.
 package lbclient
 
 import (
@@ -38,8 +39,8 @@ func (c Client) send(ctx context.Context, request *wire.Request) (*wire.Response
 		err      error
 	}
 	done := make(chan result, 1)
-	// x/crypto's client never returns if a session is requested at the moment when the connection ends (mux.openChannel after mux.loop
-	// has dropped all channels).
+	// x/crypto's client never returns if a session is requested at the moment when the connection ends (mux.openChannel
+	// after mux.loop has dropped all channels).
 	go func() {
 		response, err := run(c.Client, request)
 		done <- result{response, err}

@@ -13,9 +13,9 @@ import (
 	"strings"
 )
 
-// Write creates or replaces a file. The content comes from the function write. It goes to a temporary file first, which Write renames
-// when it's complete and on disk. So if there's an error, an existing file stays. If another call for the same file starts
-// meanwhile, this one fails.
+// Write creates or replaces a file. The content comes from the function write. It goes to a temporary file first, which
+// Write renames when it's complete and on disk. So if there's an error, an existing file stays. If another call for the
+// same file starts meanwhile, this one fails.
 func Write(path string, write func(io.Writer) error) error {
 	part := path + partInfix + rand.Text()
 	err := checkRegular(path)
@@ -49,7 +49,8 @@ func removeParts(path string) {
 	}
 }
 
-// checkRegular returns an error if the path exists, but isn't a regular file. Write would replace a device such as /dev/null.
+// checkRegular returns an error if the path exists, but isn't a regular file. Write would replace a device such as
+// /dev/null.
 func checkRegular(path string) error {
 	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {

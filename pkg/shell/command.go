@@ -18,7 +18,8 @@ type constant string
 // Exec returns the command that runs a program with arguments. It quotes every word.
 func Exec(words ...string) Command { return Command{Join(words)} }
 
-// Format returns a command with an argument in place of each %s, or %[n]s for the nth one. A literal percent sign is %%.
+// Format returns a command with an argument in place of each %s, or %[n]s for the nth one. A literal percent sign is
+// %%.
 //
 // A Command is inserted as it is, and a []string as one word for each item. Any other value is printed and becomes one
 // word. Don't put quotes around %s: they would undo the quoting.

@@ -12,15 +12,16 @@ import (
 	"time"
 )
 
-// Step is one entry of the runbook. Each step checks the current state before it acts. So if a run is interrupted, running the
-// list again finishes the work.
+// Step is one entry of the runbook. Each step checks the current state before it acts. So if a run is interrupted,
+// running the list again finishes the work.
 type Step struct {
-	// ID names the step for programs, as in the JSON progress. It's unique in its list and stays the same when the title changes.
+	// ID names the step for programs, as in the JSON progress. It's unique in its list and stays the same when the
+	// title changes.
 	ID string
 	// Title is a short instruction, such as "Install HAProxy".
 	Title string
-	// Skip returns the reason why there's nothing to do, or "" if Run is needed. It changes nothing. Without Skip, the step always
-	// runs.
+	// Skip returns the reason why there's nothing to do, or "" if Run is needed. It changes nothing. Without Skip, the
+	// step always runs.
 	Skip func(ctx context.Context) (reason string, err error)
 	// Detail lists what Run would do, one action per line, for a dry run. It changes nothing, and may be nil.
 	Detail func(ctx context.Context) ([]string, error)
@@ -32,10 +33,12 @@ type Step struct {
 	Undo func(ctx context.Context) error
 }
 
-// ErrIrreversible is what Undo returns if it's too late to go back. The step then isn't reported as undone, or as a failure.
+// ErrIrreversible is what Undo returns if it's too late to go back. The step then isn't reported as undone, or as a
+// failure.
 var ErrIrreversible = errors.New("the step can no longer be undone")
 
-// SkipIf returns the step with another reason to skip it, which is checked first. If the reason is empty, it doesn't apply.
+// SkipIf returns the step with another reason to skip it, which is checked first. If the reason is empty, it doesn't
+// apply.
 func (s Step) SkipIf(reason func() string) Step {
 	skip := s.Skip
 	s.Skip = func(ctx context.Context) (string, error) {
@@ -71,8 +74,8 @@ func (r Result) String() string {
 	return fmt.Sprintf("Done in %.1fs", r.Elapsed.Seconds())
 }
 
-// Run runs the steps in order. If one fails, Run undoes that step and all earlier ones in reverse order, and returns an error
-// that names the failed step. Undo also runs if ctx was canceled.
+// Run runs the steps in order. If one fails, Run undoes that step and all earlier ones in reverse order, and returns an
+// error that names the failed step. Undo also runs if ctx was canceled.
 func Run(ctx context.Context, steps []Step, observer Observer) (Result, error) {
 	signal.Ignore(syscall.SIGPIPE) // otherwise, a closed output would kill the process in the middle of a step
 	var result Result
@@ -133,8 +136,8 @@ type Planned struct {
 	Detail []string // what the step would do
 }
 
-// Plan returns what each step would do, without running any. If a step's Skip depends on the work of an earlier step in the same
-// list, its Detail has to say so.
+// Plan returns what each step would do, without running any. If a step's Skip depends on the work of an earlier step in
+// the same list, its Detail has to say so.
 func Plan(ctx context.Context, steps []Step) ([]Planned, error) {
 	planned := make([]Planned, 0, len(steps))
 	for _, s := range steps {
@@ -154,7 +157,8 @@ func Plan(ctx context.Context, steps []Step) ([]Planned, error) {
 	return planned, nil
 }
 
-// SkipIfNone returns a Skip function for a step that works on a list of things. The reason applies if the list is empty.
+// SkipIfNone returns a Skip function for a step that works on a list of things. The reason applies if the list is
+// empty.
 func SkipIfNone[T any](list func() []T, reason string) func(context.Context) (string, error) {
 	return func(context.Context) (string, error) {
 		if len(list()) == 0 {
@@ -169,8 +173,8 @@ func Index(steps []Step, id string) int {
 	return slices.IndexFunc(steps, func(s Step) bool { return s.ID == id })
 }
 
-// Together returns a step that runs two independent steps at the same time. It has the ID of the first one. Both need Skip and Detail, and
-// can't have Undo. If one fails, the other one still finishes.
+// Together returns a step that runs two independent steps at the same time. It has the ID of the first one. Both need
+// Skip and Detail, and can't have Undo. If one fails, the other one still finishes.
 func Together(title string, first, second Step) Step {
 	var due []Step // set by Skip
 	return Step{

@@ -1,5 +1,5 @@
-// Package version returns the version and commit of the running program. The go command embeds them in every build, so the build
-// needs no flags for this.
+// Package version returns the version and commit of the running program. The go command embeds them in every build, so
+// the build needs no flags for this.
 package version
 
 import (

@@ -14,7 +14,8 @@ import (
 // action is a change to the cluster. All commands use it, except the list and snapshot.
 type action struct {
 	name string // completes "can't safely ...", for example "remove cp3"
-	// check returns the reasons why the change isn't safe. It runs before the prompt, and again while the cluster is locked.
+	// check returns the reasons why the change isn't safe. It runs before the prompt, and again while the cluster is
+	// locked.
 	check    func(clusterState) error
 	question string // for the prompt
 	note     string // printed before the prompt
@@ -43,8 +44,8 @@ func (o *Options) connectToMembers(ctx context.Context) (*connection, clusterSta
 	return nil, c, c.noMemberError()
 }
 
-// perform checks the cluster, asks the user, and locks the cluster. Then it checks again, because the cluster may have changed
-// in the meantime, and runs the action. A dry run ends after the first check.
+// perform checks the cluster, asks the user, and locks the cluster. Then it checks again, because the cluster may have
+// changed in the meantime, and runs the action. A dry run ends after the first check.
 func (o *Options) perform(ctx context.Context, conn *connection, c clusterState, a action) error {
 	if err := conn.checkAction(ctx, c, a); err != nil {
 		return err

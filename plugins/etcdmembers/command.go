@@ -1,5 +1,5 @@
-// Package etcdmembers is `kubectl etcd-members`. It shows and maintains the control plane's etcd members, without etcdctl on
-// any host.
+// Package etcdmembers is `kubectl etcd-members`. It shows and maintains the control plane's etcd members, without
+// etcdctl on any host.
 package etcdmembers
 
 import (
@@ -56,13 +56,14 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	shared.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for each member")
 
 	cli.AddVersion(command)
-	command.AddCommand(completion.Member(newRemove(o)), completion.Member(newPromote(o)), completion.Member(newMoveLeader(o)))
+	command.AddCommand(completion.Member(newRemove(o)), completion.Member(newPromote(o)),
+		completion.Member(newMoveLeader(o)))
 	command.AddCommand(newSnapshot(o), newDefrag(o), newAlarms(o))
 	return command
 }
 
-// run returns a function for cobra that checks the flags and then calls act. After the check, errors no longer print the
-// usage, because the command line is correct.
+// run returns a function for cobra that checks the flags and then calls act. After the check, errors no longer print
+// the usage, because the command line is correct.
 func (o *Options) run(act func(command *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
 	return func(command *cobra.Command, args []string) error {
 		if err := o.Validate(); err != nil {

@@ -37,8 +37,8 @@ func (c clusterState) complete() bool {
 	return len(c.Etcd.Members) > 0 && len(c.Etcd.Views) == len(c.Etcd.Members) && c.Objects.Unknown == nil
 }
 
-// connector returns the function that connects to the control plane. It remembers the user's answers to prompts, so call
-// connector only once.
+// connector returns the function that connects to the control plane. It remembers the user's answers to prompts, so
+// call connector only once.
 func (o *Options) connector() func(context.Context) (*connection, error) {
 	reporter := o.Reporter(report.ModePlain)
 	connector := o.Connector(reporter)

@@ -45,7 +45,8 @@ func (o *Options) defrag(ctx context.Context) error {
 			}
 			for _, m := range etcd.DefragmentOrder(c.Etcd) {
 				status := c.Etcd.Views[m.ID].Status
-				steps = append(steps, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse)))
+				steps = append(steps, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize),
+					sizeText(status.DBInUse)))
 			}
 			return steps
 		},
@@ -71,7 +72,8 @@ func (o *Options) defrag(ctx context.Context) error {
 const recoveryTimeout = 30 * time.Second
 
 // defragOne defragments a member and waits until all members are healthy again. It returns their new state.
-func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState, m etcd.Member) (clusterState, error) {
+func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState,
+	m etcd.Member) (clusterState, error) {
 	before := c.Etcd.Views[m.ID].Status.DBSize
 	start := time.Now()
 	if err := c.through(m).Defragment(ctx); err != nil {

@@ -32,8 +32,8 @@ type quorum struct {
 	Voters  int64  `json:"voters"`
 	Needed  int64  `json:"needed"`
 	Healthy *int64 `json:"healthy,omitempty"` // voters that count towards the quorum
-	// MayFail is the number of further failures that etcd tolerates. It's negative if the quorum is lost. If etcd has a quorum, but too
-	// many members are unreachable from here to count them, it's missing.
+	// MayFail is the number of further failures that etcd tolerates. It's negative if the quorum is lost. If etcd has a
+	// quorum, but too many members are unreachable from here to count them, it's missing.
 	MayFail *int64 `json:"mayFail,omitempty"`
 }
 
@@ -165,7 +165,8 @@ func rowOf(s etcd.State, m etcd.Member) row {
 	return r
 }
 
-// listOfObjects returns what the EtcdMember objects contain: which members have joined, but not whether they're healthy.
+// listOfObjects returns what the EtcdMember objects contain: which members have joined, but not whether they're
+// healthy.
 func listOfObjects(objects []kube.EtcdMember) memberList {
 	l := newList(sourceObjects)
 	for _, o := range objects {

@@ -49,7 +49,8 @@ func (o *Options) moveLeader(ctx context.Context, argument string) error {
 	} else {
 		var found bool
 		if to, found = etcd.Successor(c.Etcd); !found {
-			return cli.Refuse("can't transfer leadership, because no other voter is healthy: start k0s on another controller first")
+			return cli.Refuse("can't transfer leadership, because no other voter is healthy: start k0s on another " +
+				"controller first")
 		}
 	}
 	from, _ := c.Etcd.Member(c.Etcd.Leader())

@@ -42,7 +42,8 @@ func (o *Options) Validate() error {
 		errs = append(errs, fmt.Errorf("--interval=%s: want a positive duration", o.Interval))
 	}
 	if !o.SSH && o.File != "" {
-		errs = append(errs, errors.New("-f and --ssh=false can't be combined, because the cluster file is only used for SSH: omit one"))
+		errs = append(errs, errors.New("-f and --ssh=false can't be combined, because the cluster file is only used "+
+			"for SSH: omit one"))
 	}
 	return errors.Join(errs...)
 }

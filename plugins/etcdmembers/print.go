@@ -46,8 +46,8 @@ type cell struct {
 	paint func(string) string
 }
 
-// printTable writes the members as a table. Without wide, it fits on 80 columns for most clusters. Roles and statuses that
-// have changed since the list before are bold.
+// printTable writes the members as a table. Without wide, it fits on 80 columns for most clusters. Roles and statuses
+// that have changed since the list before are bold.
 func (l memberList) printTable(out io.Writer, wide bool, before *memberList, paint report.Painter) {
 	header := []string{"NAME", "STATUS", "ROLE", "VERSION", "SIZE", "PEER ADDRESS"}
 	if wide {

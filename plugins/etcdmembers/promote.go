@@ -30,8 +30,9 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	defer conn.close()
 	m, err := find(c.Etcd.Members, argument)
 	if err == nil && m.Learner && c.Etcd.Silent[m.ID] != nil {
-		// After a learner has published its name, it can need 7 s to respond (etcd v3.6.14, publishV3 in server/etcdserver/server.go).
-		// That's longer than one poll waits, and k0s may have promoted it in the meantime.
+		// After a learner has published its name, it can need 7 s to respond (etcd v3.6.14, publishV3 in
+		// server/etcdserver/server.go). That's longer than one poll waits, and k0s may have promoted it in the
+		// meantime.
 		c = conn.poll(ctx)
 		m, err = find(c.Etcd.Members, argument)
 	}
@@ -44,9 +45,10 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	}
 	voters := etcd.Voters(c.Etcd.Members) + 1
 	return o.perform(ctx, conn, c, action{
-		name:              "promote " + m.String(),
-		check:             func(c clusterState) error { return etcd.CanPromote(c.Etcd, m.ID) },
-		question:          fmt.Sprintf("With %d voters, etcd %s. Promote %s?", voters, health.Tolerates(etcd.Tolerates(voters), false), m),
+		name:  "promote " + m.String(),
+		check: func(c clusterState) error { return etcd.CanPromote(c.Etcd, m.ID) },
+		question: fmt.Sprintf("With %d voters, etcd %s. Promote %s?", voters,
+			health.Tolerates(etcd.Tolerates(voters), false), m),
 		changesMembership: true,
 		plan: func(clusterState) []string {
 			return []string{"promote " + m.String() + ", if it has caught up with the leader"}

@@ -23,8 +23,8 @@ func newRemove(o *Options) *cobra.Command {
 	return o.addChangeFlags(&cobra.Command{
 		Use:   "remove NAME|ID",
 		Short: "Remove a leftover member from etcd",
-		Long: "Remove a member that has no controller, for example after a failed join. To remove a controller, alive or dead, use " +
-			"kubectl ha-eject.",
+		Long: "Remove a member that has no controller, for example after a failed join. To remove a controller, " +
+			"alive or dead, use kubectl ha-eject.",
 		Example: `  # Remove cp4, whose join failed
   kubectl etcd-members remove cp4 -f cluster.yaml
 
@@ -51,7 +51,8 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 	}
 	note := ""
 	if c.through(m) != nil {
-		note = fmt.Sprintf("warning: %s is running, and this only removes it from etcd. To remove the whole controller, run instead:\n"+
+		note = fmt.Sprintf("warning: %s is running, and this only removes it from etcd. To remove the whole "+
+			"controller, run instead:\n"+
 			"  %s", m, shell.Join(c.Selection.Command("ha-eject", m.Argument())))
 	}
 	done := fmt.Sprintf("Removed %s from etcd.\n", m)
@@ -85,11 +86,12 @@ func removeQuestion(s etcd.State, m etcd.Member) string {
 	if !m.Learner {
 		left--
 	}
-	return fmt.Sprintf("With %s left, etcd %s. Remove %s?", cli.Count(left, "voter"), health.Tolerates(etcd.Tolerates(left), false), m)
+	return fmt.Sprintf("With %s left, etcd %s. Remove %s?", cli.Count(left, "voter"),
+		health.Tolerates(etcd.Tolerates(left), false), m)
 }
 
-// remover returns the member that receives the request to remove m: the leader, or its successor if m is the leader. In that
-// case, transfers says that leadership has to be transferred first, which avoids an election.
+// remover returns the member that receives the request to remove m: the leader, or its successor if m is the leader. In
+// that case, transfers says that leadership has to be transferred first, which avoids an election.
 func remover(c clusterState, m etcd.Member) (by etcd.Member, transfers, found bool) {
 	if c.Etcd.Leader() == m.ID {
 		by, found = etcd.Successor(c.Etcd, m.ID)

@@ -74,8 +74,8 @@ func (o *Options) healthError(l memberList) error {
 	return errors.New(found)
 }
 
-// watch shows the members repeatedly. An interrupt is the normal way to end it, so it isn't an error. If something doesn't respond,
-// watch opens new connections in the background, so that the other members stay up to date.
+// watch shows the members repeatedly. An interrupt is the normal way to end it, so it isn't an error. If something
+// doesn't respond, watch opens new connections in the background, so that the other members stay up to date.
 func (o *Options) watch(ctx context.Context) error {
 	screen, paint := report.NewScreen(o.Out), report.NewPainter(o.Out)
 	board := dashboard{title: o.title(), wide: o.Output == "wide", paint: paint}

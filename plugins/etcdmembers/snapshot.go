@@ -53,7 +53,7 @@ func (o *Options) snapshot(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", source, err)
 	}
-	fmt.Fprintf(o.Out, "Saved a snapshot of %s to %s: %s, etcd %s, SHA-256 %x (verified)\n", source, path, sizeText(saved.Size),
-		c.Etcd.Views[source.ID].Status.Version, saved.SHA256)
+	fmt.Fprintf(o.Out, "Saved a snapshot of %s to %s: %s, etcd %s, SHA-256 %x (verified)\n", source, path,
+		sizeText(saved.Size), c.Etcd.Views[source.ID].Status.Version, saved.SHA256)
 	return nil
 }

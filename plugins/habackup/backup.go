@@ -74,6 +74,6 @@ func (b *backup) summary(out io.Writer, result step.Result) {
 		to = "standard output"
 	}
 	fmt.Fprintf(out, "%s.\nWrote a backup of %s to %s, and verified it.\n", result, b.from.Name(), to)
-	fmt.Fprintln(out, "It contains the private key of the cluster's CA and every Secret. Whoever can read it controls the cluster, so "+
-		"store it safely.")
+	fmt.Fprintln(out, "It contains the private key of the cluster's CA and every Secret. Whoever can read it "+
+		"controls the cluster, so store it safely.")
 }

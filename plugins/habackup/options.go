@@ -47,7 +47,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 func (o *Options) Validate() error {
 	err := o.Options.Validate()
 	if o.OutputFile == standardOutput && report.IsTerminal(o.Out) {
-		err = errors.Join(err, errors.New("can't write a backup to a terminal: redirect it, or pipe it to a program that encrypts it"))
+		err = errors.Join(err, errors.New("can't write a backup to a terminal: redirect it, or pipe it to a program "+
+			"that encrypts it"))
 	}
 	return err
 }

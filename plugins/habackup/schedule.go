@@ -60,10 +60,11 @@ func newSchedule(streams genericiooptions.IOStreams) *cobra.Command {
 	}
 	o.changed = command.Flags().Changed
 	addChangeFlags(&o.Options, command.Flags())
-	command.Flags().DurationVar(&o.Every, "every", o.Every, "time between two backups of the same controller: 1h, 2h, 3h, 4h, 6h, 8h, "+
-		"12h or 24h")
+	command.Flags().DurationVar(&o.Every, "every", o.Every, "time between two backups of the same controller: 1h, "+
+		"2h, 3h, 4h, 6h, 8h, 12h or 24h")
 	command.Flags().IntVar(&o.Keep, "keep", o.Keep, "number of backups to keep on each controller")
-	command.Flags().StringVar(&o.CopyCommand, "copy-command", "", "shell command that copies the file $BACKUP to another machine")
+	command.Flags().StringVar(&o.CopyCommand, "copy-command", "",
+		"shell command that copies the file $BACKUP to another machine")
 	return command
 }
 
@@ -86,7 +87,8 @@ func (o *scheduleOptions) Validate() error {
 		errs = append(errs, fmt.Errorf("--keep=%d: must be at least 1", o.Keep))
 	}
 	if o.CopyCommand != "" && !usesBackup.MatchString(o.CopyCommand) {
-		errs = append(errs, errors.New("--copy-command doesn't use $BACKUP, the path of the new backup: put the command in single quotes"))
+		errs = append(errs, errors.New("--copy-command doesn't use $BACKUP, the path of the new backup: put the "+
+			"command in single quotes"))
 	}
 	return errors.Join(errs...)
 }
@@ -112,15 +114,18 @@ func (o *scheduleOptions) Run(ctx context.Context) error {
 	}
 	return op.Run(ctx, steps, nil, func(out io.Writer, result step.Result) {
 		fmt.Fprintf(out, "%s.\n", result)
-		fmt.Fprintf(out, "Each controller takes a backup every %dh. The backups are in %s on the controller.\n", int(wanted.Every.Hours()), k0s.BackupDir)
+		fmt.Fprintf(out, "Each controller takes a backup every %dh. The backups are in %s on the controller.\n",
+			int(wanted.Every.Hours()), k0s.BackupDir)
 		if wanted.Copy == "" {
-			fmt.Fprintln(out, "A controller can fail together with its backups. To copy them to another machine, use --copy-command.")
+			fmt.Fprintln(out, "A controller can fail together with its backups. To copy them to another machine, use "+
+				"--copy-command.")
 		}
 		fmt.Fprintf(out, "To check the backups, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
 	})
 }
 
-// schedule returns the settings from the flags. Where the user set no flag, the existing schedule applies, if there's one.
+// schedule returns the settings from the flags. Where the user set no flag, the existing schedule applies, if there's
+// one.
 func (o *scheduleOptions) schedule(existing *k0s.BackupSchedule) k0s.BackupSchedule {
 	s := k0s.BackupSchedule{Every: o.Every, Keep: o.Keep, Copy: o.CopyCommand}
 	if existing == nil {
@@ -144,7 +149,8 @@ func checkControllers(op *operation.Operation) []error {
 	for _, m := range op.ControlPlane.Controllers() {
 		switch {
 		case m.Facts.InitSystem != "systemd":
-			problems = append(problems, m.At(errors.New("scheduled backups need systemd: schedule `kubectl ha-backup` on another machine instead")))
+			problems = append(problems, m.At(errors.New("scheduled backups need systemd: schedule "+
+				"`kubectl ha-backup` on another machine instead")))
 		case !m.Running():
 			problems = append(problems, m.At(errors.New("k0s isn't running: start it with `k0s start`")))
 		}

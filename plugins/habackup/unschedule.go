@@ -45,7 +45,7 @@ func (o *unscheduleOptions) Run(ctx context.Context) error {
 	}
 	steps := []step.Step{controlplane.UnscheduleBackups("Remove the backup timer", op.ControlPlane)}
 	return op.Run(ctx, steps, nil, func(out io.Writer, result step.Result) {
-		fmt.Fprintf(out, "%s.\nExisting backups stay in %s on each controller. They contain the cluster's keys, so delete them when you no "+
-			"longer need them.\n", result, k0s.BackupDir)
+		fmt.Fprintf(out, "%s.\nExisting backups stay in %s on each controller. They contain the cluster's keys, so "+
+			"delete them when you no longer need them.\n", result, k0s.BackupDir)
 	})
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// check finds the controller to remove, and returns all reasons against its removal in one error. It changes nothing on the hosts.
-// Afterwards, the control plane only consists of the remaining controllers, and the seed is one of them.
+// check finds the controller to remove, and returns all reasons against its removal in one error. It changes nothing on
+// the hosts. Afterwards, the control plane only consists of the remaining controllers, and the seed is one of them.
 func check(ctx context.Context, op *operation.Operation, r removalOptions) (*removal, error) {
 	cp, s := op.ControlPlane, op.Snapshot.Etcd
 	l, err := findRemoval(ctx, cp, op.Snapshot, r)
@@ -40,8 +40,8 @@ func check(ctx context.Context, op *operation.Operation, r removalOptions) (*rem
 	return l, op.Preflight(ctx, append(problems, l.checkRemoval(ctx, op)...))
 }
 
-// checkReplacement does the same as check for a controller with a replacement. It also returns the reasons why the new controller can't
-// join.
+// checkReplacement does the same as check for a controller with a replacement. It also returns the reasons why the new
+// controller can't join.
 func checkReplacement(ctx context.Context, op *operation.Operation, r removalOptions) (*removal, error) {
 	cp, s := op.ControlPlane, op.Snapshot.Etcd
 	l, err := findRemoval(ctx, cp, op.Snapshot, r)
@@ -77,8 +77,8 @@ func (r removalOptions) mayBeBroken(c health.Controller) bool {
 	return isNamed && r.ReplacedBy == nil
 }
 
-// checkPair returns an error if both controllers are the same host or have the same name. With the same name, their objects in
-// the API couldn't be told apart.
+// checkPair returns an error if both controllers are the same host or have the same name. With the same name, their
+// objects in the API couldn't be told apart.
 func (l *removal) checkPair(cp *controlplane.ControlPlane) error {
 	const remedy = "run `kubectl ha-eject` without --replace-with first, and then `kubectl ha-join`"
 	if l.entry == l.ReplacedBy.Host() {
@@ -116,8 +116,8 @@ func (l *removal) judge(s etcd.State, upgrading error) []error {
 	return append(l.judgeMember(s, member), machine.Problems(upgrading)...)
 }
 
-// judgeMember returns the reasons why it isn't safe to remove the member from etcd. If a replacement joins first, etcd's rules
-// only apply after that, so they aren't checked yet.
+// judgeMember returns the reasons why it isn't safe to remove the member from etcd. If a replacement joins first,
+// etcd's rules only apply after that, so they aren't checked yet.
 func (l *removal) judgeMember(s etcd.State, member etcd.Member) []error {
 	var problems []error
 	if l.joinsBeforeRemoval() == 0 {
@@ -128,14 +128,14 @@ func (l *removal) judgeMember(s etcd.State, member etcd.Member) []error {
 			"--allow-unhealthy to remove the unhealthy members one after another", member))
 	}
 	if left := etcd.Voters(s.Members) + l.joinsBeforeRemoval() - 1; left == 1 && !member.Learner && !l.AllowSingle {
-		problems = append(problems, errors.New("only one controller would remain, with the only copy of the cluster's data: add another one "+
-			"first, or use --allow-single"))
+		problems = append(problems, errors.New("only one controller would remain, with the only copy of the "+
+			"cluster's data: add another one first, or use --allow-single"))
 	}
 	return problems
 }
 
-// acceptDown records the other members that are down, if AllowUnhealthy tolerates them. It runs only once, because the removal
-// has to stop if another member goes down later.
+// acceptDown records the other members that are down, if AllowUnhealthy tolerates them. It runs only once, because the
+// removal has to stop if another member goes down later.
 func (l *removal) acceptDown(s etcd.State) {
 	if l.AllowUnhealthy {
 		l.down = etcd.Down(s, l.member.ID)
@@ -215,7 +215,8 @@ func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
 	dataDir := m.Entry.DataDirOrDefault()
 	switch {
 	case m.CA != "" && m.CA != seed.CA:
-		return fmt.Errorf("%s belongs to a different cluster than %s: correct the cluster file", m.Conn.Name(), seed.Conn.Name())
+		return fmt.Errorf("%s belongs to a different cluster than %s: correct the cluster file", m.Conn.Name(),
+			seed.Conn.Name())
 	case m.Running() && m.Status().Vars.DataDir != "" && m.Status().Vars.DataDir != dataDir:
 		return m.At(fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", dataDir,
 			controlplane.ToValue(m.Status().Vars.DataDir)))
@@ -223,13 +224,15 @@ func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
 		return fmt.Errorf("%s: k0s has no service, so it can't confirm that %s is its data directory and can be "+
 			"deleted: use a cluster file with -f", m.Conn.Name(), dataDir)
 	case m.Facts.Services[k0s.WorkerService] == "active":
-		return fmt.Errorf("%s runs k0s as a worker, not as a controller: correct the host's role in the cluster file", m.Conn.Name())
+		return fmt.Errorf("%s runs k0s as a worker, not as a controller: correct the host's role in the cluster file",
+			m.Conn.Name())
 	case (m.Installed() || m.CA != "" || m.EtcdData) && m.Facts.K0sPath == "" && !l.KeepData:
-		return fmt.Errorf("%s has k0s data, but no k0s executable to reset it: install k0s at %s", m.Conn.Name(), k0s.DefaultBinary)
+		return fmt.Errorf("%s has k0s data, but no k0s executable to reset it: install k0s at %s", m.Conn.Name(),
+			k0s.DefaultBinary)
 	case !l.identified && (m.Active() || m.EtcdData):
-		return fmt.Errorf("can't tell which etcd member runs on %s: no member has its name or address, and its etcd doesn't respond. "+
-			"If it's still a member, run `k0s start` on it, or correct dataDir in the file. If it isn't, run `k0s stop` and `k0s "+
-			"reset` on it", m.Conn.Name())
+		return fmt.Errorf("can't tell which etcd member runs on %s: no member has its name or address, and its etcd "+
+			"doesn't respond. If it's still a member, run `k0s start` on it, or correct dataDir in the file. If it "+
+			"isn't, run `k0s stop` and `k0s reset` on it", m.Conn.Name())
 	}
 	return nil
 }

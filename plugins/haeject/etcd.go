@@ -37,8 +37,8 @@ func (l *removal) state(ctx context.Context, cp *controlplane.ControlPlane) (sta
 	if s.seed = seed.ID; s.clients[s.seed] == nil {
 		return s, fmt.Errorf("etcd on %s doesn't respond: %w", cp.Seed.Conn.Name(), s.Silent[s.seed])
 	}
-	// The member's own list doesn't count, because it's outdated after the removal. But while the controller is still the seed,
-	// there may be no other list.
+	// The member's own list doesn't count, because it's outdated after the removal. But while the controller is still
+	// the seed, there may be no other list.
 	for id, view := range s.Views {
 		if id == l.member.ID && cp.Seed != l.host {
 			continue
@@ -72,8 +72,8 @@ func (l *removal) refuse(ctx context.Context, cp *controlplane.ControlPlane, s s
 	return cli.Refuse("refused to remove %s from etcd:\n%w", l.member, errors.Join(problems...))
 }
 
-// checkQuorum checks that the removal is still safe, now that no other command can change the control plane. If the controller to remove
-// is the seed, it first chooses another seed.
+// checkQuorum checks that the removal is still safe, now that no other command can change the control plane. If the
+// controller to remove is the seed, it first chooses another seed.
 func checkQuorum(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	return step.Step{ID: "check-removal", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		if l.host != nil && cp.Seed == l.host {
@@ -95,7 +95,8 @@ func checkQuorum(title string, cp *controlplane.ControlPlane, l *removal) step.S
 	}}
 }
 
-// snapshot saves an etcd snapshot on this machine. It comes from the most up-to-date voter, which can be the member to remove.
+// snapshot saves an etcd snapshot on this machine. It comes from the most up-to-date voter, which can be the member to
+// remove.
 func snapshot(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	return step.Step{
 		ID:    "snapshot",
@@ -131,7 +132,8 @@ func snapshot(title string, cp *controlplane.ControlPlane, l *removal) step.Step
 
 var errNoSuccessor = errors.New("no other voter is healthy")
 
-// moveLeader transfers the leadership to another member. Without that, etcd would need a second or more to elect a new leader.
+// moveLeader transfers the leadership to another member. Without that, etcd would need a second or more to elect a new
+// leader.
 func moveLeader(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	return step.Step{
 		ID:    "move-leader",
@@ -197,7 +199,8 @@ func removeMember(title string, cp *controlplane.ControlPlane, lb *loadbalancer.
 			return "", nil
 		},
 		Detail: func(ctx context.Context) ([]string, error) { return l.detailRemoveMember(ctx, cp) },
-		// k0s is disabled last. Otherwise, a member that's still in etcd might not come back after a reboot if the run is interrupted.
+		// k0s is disabled last. Otherwise, a member that's still in etcd might not come back after a reboot if the run
+		// is interrupted.
 		Run: func(ctx context.Context) error {
 			if err := l.stopAndRemove(ctx, cp, lb); err != nil || !l.hasService() {
 				return err
@@ -208,11 +211,11 @@ func removeMember(title string, cp *controlplane.ControlPlane, lb *loadbalancer.
 	}
 }
 
-// stopsFirst reports whether k0s stops before its member is removed from etcd. That's better for clients, because the API server
-// can still close its connections gracefully.
+// stopsFirst reports whether k0s stops before its member is removed from etcd. That's better for clients, because the
+// API server can still close its connections gracefully.
 //
-// With three or more voters, the remaining ones have a quorum even while the stopped member still counts. With two voters, they
-// don't, so the member is removed while both are running. A learner doesn't count towards the quorum.
+// With three or more voters, the remaining ones have a quorum even while the stopped member still counts. With two
+// voters, they don't, so the member is removed while both are running. A learner doesn't count towards the quorum.
 func (l *removal) stopsFirst(s etcd.State) bool {
 	return etcd.Voters(s.Members)+l.joinsBeforeRemoval() >= 3 || l.member.Learner
 }
@@ -236,7 +239,8 @@ func (l *removal) detailRemoveMember(ctx context.Context, cp *controlplane.Contr
 }
 
 // stopAndRemove stops k0s and removes its member, in the order that stopsFirst chooses.
-func (l *removal) stopAndRemove(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) error {
+func (l *removal) stopAndRemove(ctx context.Context, cp *controlplane.ControlPlane,
+	lb *loadbalancer.LoadBalancer) error {
 	s, err := l.state(ctx, cp)
 	switch {
 	case err != nil:
@@ -265,13 +269,13 @@ func (l *removal) stopAndRemove(ctx context.Context, cp *controlplane.ControlPla
 	return l.stop(ctx, cp.Settings)
 }
 
-// endTimeout is how long endConnections waits until the API server has closed its connections. Connections to konnectivity stay open, so
-// waiting longer wouldn't help.
+// endTimeout is how long endConnections waits until the API server has closed its connections. Connections to
+// konnectivity stay open, so waiting longer wouldn't help.
 const endTimeout = 3 * time.Second
 
-// endConnections makes the host's API server close its connections gracefully while its etcd member still works. Clients
-// reconnect to other controllers, because HAProxy is draining this one. k0s then restarts the API server, but it receives no
-// traffic.
+// endConnections makes the host's API server close its connections gracefully while its etcd member still works.
+// Clients reconnect to other controllers, because HAProxy is draining this one. k0s then restarts the API server, but
+// it receives no traffic.
 func (l *removal) endConnections(ctx context.Context, lb *loadbalancer.LoadBalancer) error {
 	if err := l.host.K0s.EndAPIConnections(ctx); err != nil {
 		return err
@@ -310,11 +314,12 @@ func (l *removal) restart(ctx context.Context) error {
 	return nil
 }
 
-// removeTimeout limits how long remove tries. etcd refuses to remove a member until its members have been connected for a few seconds.
+// removeTimeout limits how long remove tries. etcd refuses to remove a member until its members have been connected for
+// a few seconds.
 const removeTimeout = 15 * time.Second
 
-// remove removes the member through a remaining one, and waits until no remaining member lists it. Before each attempt, it
-// checks that the removal is still safe.
+// remove removes the member through a remaining one, and waits until no remaining member lists it. Before each attempt,
+// it checks that the removal is still safe.
 func (l *removal) remove(ctx context.Context, cp *controlplane.ControlPlane) error {
 	line := cp.Report.Host("etcd")
 	line.Update("removing " + l.member.String())
@@ -353,8 +358,8 @@ func (l *removal) remove(ctx context.Context, cp *controlplane.ControlPlane) err
 	return nil
 }
 
-// remover returns the member to send the removal to: the leader, or else the seed's member if the leader is unreachable or is the
-// one to remove.
+// remover returns the member to send the removal to: the leader, or else the seed's member if the leader is unreachable
+// or is the one to remove.
 func (l *removal) remover(s state) controlplane.Etcd {
 	if leader := s.Leader(); leader != l.member.ID && s.clients[leader] != nil {
 		return s.clients[leader]

@@ -89,7 +89,8 @@ func removeBackups(title string, l *removal) step.Step {
 		Detail: func(context.Context) ([]string, error) {
 			lines := []string{l.host.Conn.Name() + ": remove the backup timer"}
 			if !l.KeepData {
-				lines = append(lines, fmt.Sprintf("%s: delete %s in %s", l.host.Conn.Name(), cli.Count(len(l.backups), "backup"), k0s.BackupDir))
+				lines = append(lines, fmt.Sprintf("%s: delete %s in %s", l.host.Conn.Name(),
+					cli.Count(len(l.backups), "backup"), k0s.BackupDir))
 			}
 			return lines, nil
 		},
@@ -104,7 +105,8 @@ func removeBackups(title string, l *removal) step.Step {
 }
 
 // removeFromLoadBalancer removes the controller's servers from the load balancer.
-func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *controlplane.ControlPlane, l *removal) step.Step {
+func removeFromLoadBalancer(title string, lb *loadbalancer.LoadBalancer, cp *controlplane.ControlPlane,
+	l *removal) step.Step {
 	s := lb.Remove(title, l.target(), cp.ReservedServers)
 	if len(lb.Hosts) == 0 {
 		return s
@@ -164,8 +166,8 @@ func removeEntry(title string, o *operation.Options, l removalOptions, entry *co
 	}
 }
 
-// editedFile returns the cluster file before and after the removal of the host's entry. after is nil if the file has no such entry. A
-// replacement's entry is added first, because the file needs at least one controller.
+// editedFile returns the cluster file before and after the removal of the host's entry. after is nil if the file has no
+// such entry. A replacement's entry is added first, because the file needs at least one controller.
 func (l removalOptions) editedFile(name string, entry *config.HostEntry) (before, after []byte, err error) {
 	if l.ReplacedBy != nil {
 		before, err = l.ReplacedBy.Entries.Text()

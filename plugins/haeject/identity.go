@@ -15,14 +15,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
-// identity is what one source knows about a host. Sources are the cluster file, etcd's member list and EtcdMember objects.
+// identity is what one source knows about a host. Sources are the cluster file, etcd's member list and EtcdMember
+// objects.
 type identity struct {
 	names     []string
 	addresses []netip.Addr // that other hosts use
 	others    []netip.Addr // its other addresses; several hosts can have the same one, such as a container bridge's
 	member    uint64       // etcd member ID; 0 if the source doesn't have it
 
-	// The source itself, in one of these three fields. Nodes and ControlNodes aren't sources, because workers can write them.
+	// The source itself, in one of these three fields. Nodes and ControlNodes aren't sources, because workers can write
+	// them.
 	host       *controlplane.Controller
 	voter      *etcd.Member // voter or learner in etcd's member list
 	etcdMember string       // name of the EtcdMember object
@@ -35,14 +37,14 @@ func (i identity) is(argument string) bool {
 
 func (i identity) at(address netip.Addr) bool { return slices.Contains(i.addresses, address.Unmap()) }
 
-// related reports whether two sources certainly describe the same host, because they share an address or a member ID. Names
-// aren't that certain: a reinstalled host has the same name as the orphaned member that it left in etcd.
+// related reports whether two sources certainly describe the same host, because they share an address or a member ID.
+// Names aren't that certain: a reinstalled host has the same name as the orphaned member that it left in etcd.
 func (i identity) related(other identity) bool {
 	return i.member != 0 && i.member == other.member || slices.ContainsFunc(i.addresses, other.at)
 }
 
-// identify returns everything that's known about a single host. The argument is its name, an address or its etcd member ID. If no
-// source knows the host, identify returns nil. If several hosts match, it returns an error.
+// identify returns everything that's known about a single host. The argument is its name, an address or its etcd member
+// ID. If no source knows the host, identify returns nil. If several hosts match, it returns an error.
 func identify(argument string, known []identity) ([]identity, error) {
 	groups := grouped(known)
 	var found [][]identity
@@ -64,8 +66,8 @@ func identify(argument string, known []identity) ([]identity, error) {
 		return nil, fmt.Errorf("%q names more than one controller (%s): give the address of the one that is meant, or its "+
 			"member's ID", argument, strings.Join(describeAll(all), ", "))
 	}
-	// Sources with the same name belong to the host, too, unless that would make it two hosts. This finds objects whose host and
-	// member no longer exist.
+	// Sources with the same name belong to the host, too, unless that would make it two hosts. This finds objects whose
+	// host and member no longer exist.
 	for _, name := range namesOf(all) {
 		var namesakes []identity
 		for _, group := range groups {
@@ -112,7 +114,8 @@ func grouped(known []identity) [][]identity {
 	return groups
 }
 
-// oneHost reports whether the sources can describe a single host, which has at most one etcd member and one entry in the file.
+// oneHost reports whether the sources can describe a single host, which has at most one etcd member and one entry in
+// the file.
 func oneHost(all []identity) bool {
 	members, hosts := map[uint64]bool{}, map[*controlplane.Controller]bool{}
 	for _, i := range all {
@@ -134,8 +137,9 @@ func sharesWith(all, group []identity) bool {
 	})
 }
 
-// k0sName returns the name that k0s uses for the ControlNode of the host that was found. That's the name of its EtcdMember. If there is
-// none, it's the name of the etcd member, or else the hostname. If another controller has the same name, k0sName returns an empty string.
+// k0sName returns the name that k0s uses for the ControlNode of the host that was found. That's the name of its
+// EtcdMember. If there is none, it's the name of the etcd member, or else the hostname. If another controller has the
+// same name, k0sName returns an empty string.
 func k0sName(found, known []identity) string {
 	var name string
 	for _, i := range found {
@@ -154,7 +158,8 @@ func k0sName(found, known []identity) string {
 	return name
 }
 
-// nodeName returns the name of the found host's Node, if it has one. That's usually the k0sName, but --hostname-override can change it.
+// nodeName returns the name of the found host's Node, if it has one. That's usually the k0sName, but
+// --hostname-override can change it.
 func nodeName(found []identity, k0sName string) string {
 	for _, i := range found {
 		if i.node != "" {

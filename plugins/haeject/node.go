@@ -15,8 +15,8 @@ import (
 // annotatedBy is the value of kube.DrainAnnotation during a removal.
 const annotatedBy = health.EjectMark
 
-// annotate tells the syncer to drain the controller as well. The controller then stays drained even if this command is killed. The
-// annotation is on the EtcdMember, because workers can't change that object.
+// annotate tells the syncer to drain the controller as well. The controller then stays drained even if this command is
+// killed. The annotation is on the EtcdMember, because workers can't change that object.
 func annotate(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	write := func(value string) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -42,12 +42,14 @@ func annotate(title string, cp *controlplane.ControlPlane, l *removal) step.Step
 			case object == nil:
 				return "it has no EtcdMember", nil
 			case object.DrainedBy != "" && object.DrainedBy != annotatedBy:
-				return fmt.Sprintf("EtcdMember %s is already marked (%s=%s)", object.Name, kube.DrainAnnotation, object.DrainedBy), nil
+				return fmt.Sprintf("EtcdMember %s is already marked (%s=%s)", object.Name, kube.DrainAnnotation,
+					object.DrainedBy), nil
 			}
 			return "", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{fmt.Sprintf("annotate EtcdMember %s with %s=%s", l.etcdMember, kube.DrainAnnotation, annotatedBy)}, nil
+			return []string{fmt.Sprintf("annotate EtcdMember %s with %s=%s", l.etcdMember, kube.DrainAnnotation,
+				annotatedBy)}, nil
 		},
 		Run:  write(annotatedBy),
 		Undo: write(""),
@@ -71,13 +73,14 @@ func (l *removal) skipDrain() string {
 	return ""
 }
 
-// drainNode cordons and drains the Node. k0s still has to run on the host, because the kubelet uses the local API server.
+// drainNode cordons and drains the Node. k0s still has to run on the host, because the kubelet uses the local API
+// server.
 func drainNode(title string, cp *controlplane.ControlPlane, l *removal) step.Step {
 	return controlplane.DrainNode(title, cp, l.nodeName, l.Drain).SkipIf(l.skipDrain)
 }
 
-// findNode returns the controller's Node, or nil if it has none. A Node with the same name but without the control-plane label
-// is a worker.
+// findNode returns the controller's Node, or nil if it has none. A Node with the same name but without the
+// control-plane label is a worker.
 func (l *removal) findNode(nodes []kube.Node) *kube.Node {
 	for _, n := range nodes {
 		if n.Name == l.nodeName && n.ControlPlane {
@@ -105,7 +108,8 @@ type objects struct {
 
 func (o objects) String() string {
 	var texts []string
-	for _, k := range []struct{ kind, name string }{{"Node", o.node}, {"ControlNode", o.controlNode}, {"EtcdMember", o.etcdMember}} {
+	for _, k := range []struct{ kind, name string }{{"Node", o.node}, {"ControlNode", o.controlNode},
+		{"EtcdMember", o.etcdMember}} {
 		if k.name != "" {
 			texts = append(texts, k.kind+" "+k.name)
 		}

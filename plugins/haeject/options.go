@@ -43,8 +43,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.ReplaceWith, "replace-with", "",
 		"host that takes NODE's place, as [USER@]HOST[:PORT]")
 	flags.Lookup("timeout").Usage = "how long to wait for each condition, such as the drain of the Node"
-	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if a single controller would remain, with the only "+
-		"copy of the data")
+	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if a single controller would remain, with "+
+		"the only copy of the data")
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
 		"continue even if NODE is running but can't be reached over SSH; you then have to reset it yourself")
 	flags.BoolVar(&o.AllowUnhealthy, "allow-unhealthy", false,
@@ -127,8 +127,8 @@ func (o *Options) Run(ctx context.Context) error {
 	return op.Run(ctx, list, confirm, func(out io.Writer, result step.Result) { l.summary(out, op, result) })
 }
 
-// finishRemoved succeeds if an earlier run has removed the host. That run may have been killed before it released its Lease, so this one
-// does. For any other host, it returns the error unknown.
+// finishRemoved succeeds if an earlier run has removed the host. That run may have been killed before it released its
+// Lease, so this one does. For any other host, it returns the error unknown.
 func (o *Options) finishRemoved(ctx context.Context, op *operation.Operation, unknown error) error {
 	k, err := op.ControlPlane.API(ctx)
 	if err != nil {

@@ -52,8 +52,8 @@ type removal struct {
 	progress
 }
 
-// subject is what findRemoval has found. After an interrupted run, some of the controller's objects may already be deleted. Then the
-// remaining ones identify it.
+// subject is what findRemoval has found. After an interrupted run, some of the controller's objects may already be
+// deleted. Then the remaining ones identify it.
 type subject struct {
 	names      []string                 // lowercase
 	addresses  []netip.Addr             // possible addresses in HAProxy; messages show the first one
@@ -215,8 +215,8 @@ func identities(cp *controlplane.ControlPlane, s etcd.State) []identity {
 	return known
 }
 
-// chooseSeed makes a healthy remaining controller the seed. If there's none because the only controller is being replaced, that
-// controller is the seed until its replacement has joined.
+// chooseSeed makes a healthy remaining controller the seed. If there's none because the only controller is being
+// replaced, that controller is the seed until its replacement has joined.
 func (l *removal) chooseSeed(cp *controlplane.ControlPlane, s etcd.State) error {
 	seed := l.survivor(cp, s)
 	if seed == nil && l.ReplacedBy != nil && l.host != nil && l.host.Running() {
@@ -238,8 +238,8 @@ func errNoSurvivor() error {
 	return cli.Refuse("none of the remaining controllers is healthy: bring one back first")
 }
 
-// survivor returns a remaining controller on which k0s is running and whose etcd member is a healthy voter. If there's none, it
-// returns nil.
+// survivor returns a remaining controller on which k0s is running and whose etcd member is a healthy voter. If there's
+// none, it returns nil.
 func (l *removal) survivor(cp *controlplane.ControlPlane, s etcd.State) *controlplane.Controller {
 	i := slices.IndexFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
 		member, found := etcd.ByAddress(s.Members, m.Address)
@@ -251,7 +251,8 @@ func (l *removal) survivor(cp *controlplane.ControlPlane, s etcd.State) *control
 	return cp.Controllers()[i]
 }
 
-// errUnknown means that the argument doesn't match any controller. The command only reports it if no worker matches either.
+// errUnknown means that the argument doesn't match any controller. The command only reports it if no worker matches
+// either.
 var errUnknown = errors.New("isn't a controller or worker")
 
 // unknown returns the error for an argument that doesn't match any controller.
@@ -264,8 +265,8 @@ func (l *removal) unknown(cp *controlplane.ControlPlane, s etcd.State) error {
 	if l.ReplacedBy != nil {
 		hint = ". To add the new host, run: kubectl ha-join " + l.ReplacedBy.Host().Conn.String()
 	}
-	return fmt.Errorf("%q %w of %s (etcd members: %s): it may have been removed already%s", l.Name, errUnknown, cp.File.Name,
-		strings.Join(names, ", "), hint)
+	return fmt.Errorf("%q %w of %s (etcd members: %s): it may have been removed already%s", l.Name, errUnknown,
+		cp.File.Name, strings.Join(names, ", "), hint)
 }
 
 // replacement returns the new controller. It's nil without a replacement, or if the host is unreachable.
@@ -273,15 +274,17 @@ func (l *removal) replacement(cp *controlplane.ControlPlane) *controlplane.Contr
 	if l.ReplacedBy == nil {
 		return nil
 	}
-	i := slices.IndexFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.Entry == l.ReplacedBy.Host() })
+	i := slices.IndexFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
+		return m.Entry == l.ReplacedBy.Host()
+	})
 	if i < 0 {
 		return nil
 	}
 	return cp.Controllers()[i]
 }
 
-// isReplaced reports whether the replacement is already a voter. After an interrupted run, that has to be enough, because nothing
-// may be left that identifies the old controller.
+// isReplaced reports whether the replacement is already a voter. After an interrupted run, that has to be enough,
+// because nothing may be left that identifies the old controller.
 func (l *removal) isReplaced(cp *controlplane.ControlPlane, s etcd.State) bool {
 	m := l.replacement(cp)
 	if m == nil {

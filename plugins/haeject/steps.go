@@ -9,11 +9,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// steps returns the steps in the order in which they run. Clients and pods move to other controllers before anything stops on the
-// host.
+// steps returns the steps in the order in which they run. Clients and pods move to other controllers before anything
+// stops on the host.
 //
-// The host's Kubernetes objects are deleted last, when nothing runs on it anymore. So pods never run twice when they're recreated
-// on other hosts. And if the run is interrupted, the next one still finds a dead host's name, which only these objects contain.
+// The host's Kubernetes objects are deleted last, when nothing runs on it anymore. So pods never run twice when they're
+// recreated on other hosts. And if the run is interrupted, the next one still finds a dead host's name, which only
+// these objects contain.
 func steps(op *operation.Operation, l *removal) []step.Step {
 	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
 	return l.untilRemoved([]step.Step{
@@ -51,11 +52,11 @@ func workerSteps(op *operation.Operation, w *worker) []step.Step {
 	}
 }
 
-// withJoin combines the steps of a removal with those of ha-join, for --replace-with. A healthy controller leaves after the new one has
-// joined, so the control plane never has fewer controllers than before.
+// withJoin combines the steps of a removal with those of ha-join, for --replace-with. A healthy controller leaves after
+// the new one has joined, so the control plane never has fewer controllers than before.
 //
-// A dead controller leaves first, because it counts toward the quorum, and etcd refuses a new member then. But its objects stay until the
-// new one has joined, because the next run needs them after an interruption.
+// A dead controller leaves first, because it counts toward the quorum, and etcd refuses a new member then. But its
+// objects stay until the new one has joined, because the next run needs them after an interruption.
 func (l *removal) withJoin(op *operation.Operation, remove []step.Step) []step.Step {
 	join := slices.DeleteFunc(op.JoinSteps(l.join, l.ReplacedBy.Entries, l.stillServing()...), func(s step.Step) bool {
 		return step.Index(remove, s.ID) >= 0 // once is enough

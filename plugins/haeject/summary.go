@@ -59,7 +59,8 @@ func (l *removal) consequences(cp *controlplane.ControlPlane) []string {
 	}
 	lines = append(lines, l.effects(l.node, l.skipDrain(), l.hosts())...)
 	if len(l.backups) > 0 && !l.KeepData {
-		lines = append(lines, fmt.Sprintf("  %s: delete its %s in %s", l.host.Conn.Name(), cli.Count(len(l.backups), "backup"), k0s.BackupDir))
+		lines = append(lines, fmt.Sprintf("  %s: delete its %s in %s", l.host.Conn.Name(),
+			cli.Count(len(l.backups), "backup"), k0s.BackupDir))
 	}
 	if _, err := os.Stat(l.Snapshot); l.Snapshot != "" && err == nil {
 		lines = append(lines, "  "+l.Snapshot+": overwrite with a new etcd snapshot")
@@ -85,7 +86,8 @@ func (l *removal) exchange(cp *controlplane.ControlPlane) []string {
 	return append([]string{joins}, leaves...)
 }
 
-// summary prints the outcome: which controller was removed or replaced, how many remain, what's left on the host, and what to do next.
+// summary prints the outcome: which controller was removed or replaced, how many remain, what's left on the host, and
+// what to do next.
 func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Result) {
 	fmt.Fprintf(out, "%s.\n", result)
 	if m := l.replacement(op.ControlPlane); m != nil {
@@ -98,7 +100,8 @@ func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Re
 		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", l.name(), command)
 	}
 	if l.saved {
-		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n", l.Snapshot)
+		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n",
+			l.Snapshot)
 	}
 	if !l.gone() {
 		l.printLeftovers(out, l.entry, l.hosts())
@@ -106,7 +109,8 @@ func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Re
 	fmt.Fprintf(out, "To check the remaining members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
 
-// redirectKubeconfig returns the command that makes the user's kubeconfig use a remaining controller. It's empty if that isn't necessary.
+// redirectKubeconfig returns the command that makes the user's kubeconfig use a remaining controller. It's empty if
+// that isn't necessary.
 func (l *removal) redirectKubeconfig(op *operation.Operation) string {
 	lb := op.LoadBalancer.Config
 	if !lb.None || op.Options.Discovery == nil {
@@ -118,7 +122,8 @@ func (l *removal) redirectKubeconfig(op *operation.Operation) string {
 	}, lb.APIServer())
 }
 
-// effects describes what happens to the Node and the host. skipDrain is the reason why the Node isn't drained, or empty.
+// effects describes what happens to the Node and the host. skipDrain is the reason why the Node isn't drained, or
+// empty.
 func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*machine.Machine) []string {
 	var lines []string
 	switch {
@@ -133,8 +138,8 @@ func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*mach
 	case l.KeepData:
 		lines = append(lines, "  "+hosts[0].Conn.Name()+": stop and disable k0s, but keep its data")
 	default:
-		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s, /etc/cni, /opt/cni)", hosts[0].Conn.Name(),
-			hosts[0].Entry.DataDirOrDefault()))
+		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s, /etc/cni, /opt/cni)",
+			hosts[0].Conn.Name(), hosts[0].Entry.DataDirOrDefault()))
 	}
 	return lines
 }

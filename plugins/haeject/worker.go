@@ -38,15 +38,16 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 		defer machine.Close(w.host) // the operation closes the others
 	}
 	if o.ReplacedBy != nil {
-		return &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the new one to the cluster file, "+
-			"and run `kubectl ha-init`", w.name())}
+		return &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the new "+
+			"one to the cluster file, and run `kubectl ha-init`", w.name())}
 	}
 	if err := op.Preflight(ctx, w.check(ctx, op.ControlPlane)); err != nil {
 		return err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
-			fmt.Fprintf(confirmer.Out, "Remove the worker %s:\n%s\n", w.name(), strings.Join(w.effects(w.node, w.skipDrain(), w.hosts()), "\n"))
+			fmt.Fprintf(confirmer.Out, "Remove the worker %s:\n%s\n", w.name(),
+				strings.Join(w.effects(w.node, w.skipDrain(), w.hosts()), "\n"))
 			return confirmer.Confirm(ctx, "Remove "+w.name()+"?", "rerun with --yes")
 		})
 	}
@@ -57,7 +58,8 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 }
 
 // findWorker finds a worker by the name or address of its Node, or of its entry. It returns nil if there's none.
-func findWorker(ctx context.Context, op *operation.Operation, r removalOptions, entries []*config.HostEntry) (*worker, error) {
+func findWorker(ctx context.Context, op *operation.Operation, r removalOptions,
+	entries []*config.HostEntry) (*worker, error) {
 	nodes, err := op.ControlPlane.WorkerNodes(ctx)
 	if err != nil {
 		return nil, err
@@ -92,8 +94,8 @@ func inspect(ctx context.Context, op *operation.Operation, entries []*config.Hos
 	return op.Workers
 }
 
-// hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the Node's address.
-// The Node can claim any address, so the host has to confirm that the Node is its own.
+// hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the
+// Node's address. The Node can claim any address, so the host has to confirm that the Node is its own.
 func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []kube.Node,
 	entries []*config.HostEntry) *machine.Machine {
 	owns := func(m *machine.Machine) bool {
@@ -112,7 +114,8 @@ func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []k
 	if len(n.Addresses) > 0 {
 		address = n.Addresses[0].String()
 	}
-	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
+	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker,
+		Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
 	m.Discovered = true
 	if flags := op.Options.Discovery; flags != nil {
 		m.Entry.DataDir = flags.DataDir
@@ -150,11 +153,14 @@ func (w *worker) check(ctx context.Context, cp *controlplane.ControlPlane) []err
 	problems := operation.CheckWorkers(cp, w.hosts())
 	switch m := w.host; {
 	case !m.Inspected && w.responds() && !w.AllowUnreachable:
-		problems = append(problems, fmt.Errorf("%w: its Node is ready, but k0s can't be stopped: restore SSH access, or use --allow-unreachable", m.Problem))
+		problems = append(problems, fmt.Errorf("%w: its Node is ready, but k0s can't be stopped: restore SSH access, "+
+			"or use --allow-unreachable", m.Problem))
 	case m.Inspected && m.Facts.EtcdData:
-		problems = append(problems, m.At(errors.New("it has the data of an etcd member: correct the host's role in the cluster file")))
+		problems = append(problems, m.At(errors.New("it has the data of an etcd member: correct the host's role in "+
+			"the cluster file")))
 	case m.Inspected && m.New && m.Active() && w.responds():
-		problems = append(problems, m.At(fmt.Errorf("k0s is running, but its data isn't in %s: set dataDir or --data-dir", m.Entry.DataDirOrDefault())))
+		problems = append(problems, m.At(fmt.Errorf("k0s is running, but its data isn't in %s: set dataDir or "+
+			"--data-dir", m.Entry.DataDirOrDefault())))
 	}
 	if w.skipDrain() == "" {
 		_, err := w.drain("", cp).Detail(ctx)

@@ -16,9 +16,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// addExternalAddress adds the load balancer's address to the configuration of running controllers, and restarts k0s on them. The hosts
-// are all those in the cluster file.
-func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, hosts []*machine.Machine) step.Step {
+// addExternalAddress adds the load balancer's address to the configuration of running controllers, and restarts k0s on
+// them. The hosts are all those in the cluster file.
+func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
+	hosts []*machine.Machine) step.Step {
 	return step.Step{
 		ID:    "add-external-address",
 		Title: title,
@@ -59,8 +60,8 @@ func formerAddresses(cp *controlplane.ControlPlane) []string {
 	var lines []string
 	for _, m := range cp.MissingExternalAddress() {
 		former := m.Config.ExternalAddress()
-		line := fmt.Sprintf("%s belongs to a controller, and keeps working only as long as that one does: change it to %s in your kubeconfigs",
-			former, cp.File.LoadBalancer.Address)
+		line := fmt.Sprintf("%s belongs to a controller, and keeps working only as long as that one does: change it "+
+			"to %s in your kubeconfigs", former, cp.File.LoadBalancer.Address)
 		if cp.HasAddress(former) && !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
@@ -68,9 +69,9 @@ func formerAddresses(cp *controlplane.ControlPlane) []string {
 	return lines
 }
 
-// addExternalAddresses sets externalAddress on existing controllers and restarts k0s on them, one after another. It refuses to do that
-// unless all etcd members are healthy, because a restart could cost the quorum. k0s reissues its certificates at the restart. Data
-// and workloads stay.
+// addExternalAddresses sets externalAddress on existing controllers and restarts k0s on them, one after another. It
+// refuses to do that unless all etcd members are healthy, because a restart could cost the quorum. k0s reissues its
+// certificates at the restart. Data and workloads stay.
 func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) error {
 	for _, m := range cp.MissingExternalAddress() {
 		object, _ := cp.WithAddresses(m.Config, m)
@@ -99,8 +100,8 @@ func confirmRestart(ctx context.Context, cp *controlplane.ControlPlane, confirme
 	})
 }
 
-// repairService points the Service kubernetes.default at the load balancer. Pods reach the API through this Service. Only clusters that
-// once ran without externalAddress can need the repair.
+// repairService points the Service kubernetes.default at the load balancer. Pods reach the API through this Service.
+// Only clusters that once ran without externalAddress can need the repair.
 func repairService(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{
 		ID:    "repair-kubernetes-default",
@@ -139,12 +140,14 @@ func skipRepair(ctx context.Context, cp *controlplane.ControlPlane) (string, err
 	return "already done", nil
 }
 
-// isLoadBalancer reports whether an endpoint is the load balancer's address, and not one that an API server wrote for itself. If the
-// load balancer's address is a hostname, k0s writes the IP addresses that it resolves to. Then every address that isn't a
-// controller's counts.
+// isLoadBalancer reports whether an endpoint is the load balancer's address, and not one that an API server wrote for
+// itself. If the load balancer's address is a hostname, k0s writes the IP addresses that it resolves to. Then every
+// address that isn't a controller's counts.
 func isLoadBalancer(cp *controlplane.ControlPlane, address netip.Addr) bool {
 	if balancer, err := netip.ParseAddr(cp.File.LoadBalancer.Address); err == nil {
 		return address == balancer.Unmap()
 	}
-	return !slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return slices.Contains(m.Facts.Addresses, address) })
+	return !slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
+		return slices.Contains(m.Facts.Addresses, address)
+	})
 }

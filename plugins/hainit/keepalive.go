@@ -15,8 +15,8 @@ import (
 // policyDelay is the maximum time until an API server applies a new policy. It usually takes a second.
 const policyDelay = 10 * time.Second
 
-// setKeepalive makes konnectivity's agents check their connections through the load balancer. Otherwise, an idle agent only notices
-// after an hour that the load balancer lost its power. Until then, API servers can't reach the workers.
+// setKeepalive makes konnectivity's agents check their connections through the load balancer. Otherwise, an idle agent
+// only notices after an hour that the load balancer lost its power. Until then, API servers can't reach the workers.
 func setKeepalive(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{
 		ID:    "set-keepalive",
@@ -48,7 +48,8 @@ func setKeepalive(title string, cp *controlplane.ControlPlane) step.Step {
 			return "already set", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{"MutatingAdmissionPolicy kubectl-ha-konnectivity-keepalive: add --keepalive-time to konnectivity's agents"}, nil
+			return []string{"MutatingAdmissionPolicy kubectl-ha-konnectivity-keepalive: add --keepalive-time to " +
+				"konnectivity's agents"}, nil
 		},
 		Run: func(ctx context.Context) error {
 			k, err := cp.API(ctx)
@@ -65,7 +66,8 @@ func setKeepalive(title string, cp *controlplane.ControlPlane) step.Step {
 			waiting, cancel := context.WithTimeout(ctx, policyDelay)
 			defer cancel()
 			if err := kube.Wait(waiting, k.Poll, k.UpdateAgents); err != nil && ctx.Err() == nil {
-				cp.Report.Warn(fmt.Sprintf("%v: after a power failure of the load balancer, webhooks and `kubectl logs` can fail for up to an hour", err))
+				cp.Report.Warn(fmt.Sprintf("%v: after a power failure of the load balancer, webhooks and "+
+					"`kubectl logs` can fail for up to an hour", err))
 			}
 			return ctx.Err()
 		},

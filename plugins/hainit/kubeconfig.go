@@ -76,8 +76,8 @@ func (k kubeconfig) check(cp *controlplane.ControlPlane) []error {
 		return []error{fmt.Errorf("%s belongs to another cluster: choose another file with --write-kubeconfig, or use "+
 			"--merge-kubeconfig", k.path)}
 	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.CA()):
-		return []error{fmt.Errorf("%s: its cluster %q has the server %s, not %s: rename one of them, or move the file away", k.path,
-			k.context, existing.Server, cp.File.LoadBalancer.APIServer())}
+		return []error{fmt.Errorf("%s: its cluster %q has the server %s, not %s: rename one of them, or move the "+
+			"file away", k.path, k.context, existing.Server, cp.File.LoadBalancer.APIServer())}
 	}
 	if info, err := os.Stat(filepath.Dir(k.path)); !k.merge && (err != nil || !info.IsDir()) {
 		return []error{fmt.Errorf("%s: no such directory: choose another file with --write-kubeconfig", filepath.Dir(k.path))}
@@ -85,21 +85,22 @@ func (k kubeconfig) check(cp *controlplane.ControlPlane) []error {
 	return nil
 }
 
-// isAPIServer reports whether the server in a kubeconfig is the load balancer, or one of its hosts, whose address may have been used
-// before there was a virtual one.
+// isAPIServer reports whether the server in a kubeconfig is the load balancer, or one of its hosts, whose address may
+// have been used before there was a virtual one.
 func isAPIServer(server string, lb *config.LoadBalancer) bool {
 	host, port := kube.ServerHost(server)
 	return (config.SameAddress(host, lb.Address) || lb.HasHost(host)) && port == strconv.Itoa(lb.Ports.KubeAPI)
 }
 
-// hasCA reports whether a kubeconfig is for the cluster whose CA has this fingerprint. Its server may be a controller, from before there was a
-// load balancer.
+// hasCA reports whether a kubeconfig is for the cluster whose CA has this fingerprint. Its server may be a controller,
+// from before there was a load balancer.
 func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
 	found, err := kube.Fingerprint(cluster.CertificateAuthorityData)
 	return err == nil && found == ca
 }
 
-// writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if there was none.
+// writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
+// there was none.
 func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) step.Step {
 	wanted := func(ctx context.Context) (*clientcmdapi.Config, error) {
 		text, err := cp.Seed.K0s.ExternalKubeconfig(ctx)

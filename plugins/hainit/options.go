@@ -46,7 +46,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 func (o *Options) Validate() error {
 	err := o.Options.Validate()
 	if o.Kubeconfig != "" && !o.MergeKubeconfig {
-		err = errors.Join(err, errors.New("--kubeconfig needs --merge-kubeconfig: to write a new file, use --write-kubeconfig"))
+		err = errors.Join(err, errors.New("--kubeconfig needs --merge-kubeconfig: to write a new file, use "+
+			"--write-kubeconfig"))
 	}
 	return err
 }
@@ -89,9 +90,10 @@ func (o *Options) setUp(ctx context.Context, op *operation.Operation) error {
 	})
 }
 
-// check returns an error with all problems of the hosts. It changes nothing. It also chooses the k0s version of new hosts, and finds what
-// the syncer's installation needs.
-func check(ctx context.Context, op *operation.Operation, k kubeconfig) (*machine.Release, *syncerinstall.Installation, error) {
+// check returns an error with all problems of the hosts. It changes nothing. It also chooses the k0s version of new
+// hosts, and finds what the syncer's installation needs.
+func check(ctx context.Context, op *operation.Operation,
+	k kubeconfig) (*machine.Release, *syncerinstall.Installation, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	op.TolerateWorkers()
 	problems := append(op.Problems(), op.CheckHosts()...)

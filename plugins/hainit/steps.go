@@ -9,9 +9,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
-// steps returns the steps in the order in which they run. The load balancer is set up while the first controller starts. The other
-// hosts need it, because join tokens contain its address.
-func steps(op *operation.Operation, release *machine.Release, syncer *syncerinstall.Installation, k kubeconfig) []step.Step {
+// steps returns the steps in the order in which they run. The load balancer is set up while the first controller
+// starts. The other hosts need it, because join tokens contain its address.
+func steps(op *operation.Operation, release *machine.Release, syncer *syncerinstall.Installation,
+	k kubeconfig) []step.Step {
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	return []step.Step{
 		machine.Prepare("Set hostnames and copy files", s, hosts),
@@ -26,7 +27,8 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 		controlplane.AwaitAPI("Wait for the first controller", cp),
 		addExternalAddress("Add externalAddress to running controllers", cp, lb, hosts),
 		repairService("Point kubernetes.default at the load balancer", cp),
-		loadbalancer.IssueCertificate("Issue the health check certificate", lb, cp.HealthCheckCertificate, cp.ReservedServers),
+		loadbalancer.IssueCertificate("Issue the health check certificate", lb, cp.HealthCheckCertificate,
+			cp.ReservedServers),
 		controlplane.Join("Join the remaining controllers", cp),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		lb.Add("add-to-load-balancer", "Add them to the load balancer", cp.AllServers, cp.ReservedServers),

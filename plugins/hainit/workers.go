@@ -14,7 +14,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// joinWorkers joins all new workers in parallel, and starts stopped ones. Their token contains the load balancer's address.
+// joinWorkers joins all new workers in parallel, and starts stopped ones. Their token contains the load balancer's
+// address.
 func joinWorkers(title string, cp *controlplane.ControlPlane, workers []*machine.Machine) step.Step {
 	joining := func() []*machine.Machine {
 		return slices.DeleteFunc(machine.Working(workers), func(m *machine.Machine) bool { return !m.New && m.Active() })
@@ -76,8 +77,8 @@ func joinWorker(ctx context.Context, s *machine.Settings, k *kube.Cluster, m *ma
 	return nil
 }
 
-// repointWorkers points the kubelets of existing workers at the load balancer, if they connect to a controller. It restarts k0s on one
-// worker at a time.
+// repointWorkers points the kubelets of existing workers at the load balancer, if they connect to a controller. It
+// restarts k0s on one worker at a time.
 func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
 	misdirected := func() []*machine.Machine {
 		return slices.DeleteFunc(machine.Working(workers), func(m *machine.Machine) bool {
@@ -117,8 +118,8 @@ func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, 
 	}
 }
 
-// repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the change
-// if it's missing. Pods keep running.
+// repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the
+// change if it's missing. Pods keep running.
 func repoint(ctx context.Context, m *machine.Machine, server string) error {
 	service := m.Conn.Service(k0s.WorkerService)
 	if err := service.Stop(ctx); err != nil {
@@ -131,8 +132,8 @@ func repoint(ctx context.Context, m *machine.Machine, server string) error {
 	return nil
 }
 
-// unlistedWorkers returns instructions for the workers that aren't among the hosts in the cluster file, because the command can't change
-// their kubelets.
+// unlistedWorkers returns instructions for the workers that aren't among the hosts in the cluster file, because the
+// command can't change their kubelets.
 func unlistedWorkers(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine) ([]string, error) {
 	nodes, err := cp.WorkerNodes(ctx)
 	if errors.Is(err, controlplane.ErrNotRunning) {

@@ -73,8 +73,9 @@ func names(candidates []candidate, condition func(candidate) bool) []string {
 	return list
 }
 
-// choose returns the index of the candidate with the most recent data. If there's a better way to get the quorum back, or
-// data of unknown age, or none, it returns an error. voters is the number of etcd's voters, including unreachable ones.
+// choose returns the index of the candidate with the most recent data. If there's a better way to get the quorum back,
+// or data of unknown age, or none, it returns an error. voters is the number of etcd's voters, including unreachable
+// ones.
 //
 // A note never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
 func choose(candidates []candidate, voters int) (int, error) {
@@ -88,7 +89,9 @@ func choose(candidates []candidate, voters int) (int, error) {
 	})
 	failing := names(candidates, func(c candidate) bool { return c.data == broken })
 	best := mostRecent(candidates)
-	failingSurvivor := slices.ContainsFunc(candidates, func(c candidate) bool { return c.data == broken && c.chosenBefore() })
+	failingSurvivor := slices.ContainsFunc(candidates, func(c candidate) bool {
+		return c.data == broken && c.chosenBefore()
+	})
 	switch {
 	case best < 0 && len(failing) > 0 && (len(toStart) == 0 || failingSurvivor):
 		return 0, fmt.Errorf("etcd doesn't start on %s: see `journalctl -u k0scontroller` there. If its data is damaged, "+

@@ -1,5 +1,5 @@
-// Package harecover implements `kubectl ha-recover`. It makes a control plane work again after etcd has lost its quorum. The steps are in
-// steps.go.
+// Package harecover implements `kubectl ha-recover`. It makes a control plane work again after etcd has lost its
+// quorum. The steps are in steps.go.
 package harecover
 
 import (

@@ -119,8 +119,8 @@ func (o *Options) join(ctx context.Context, recovered *operation.Operation, join
 	return nil
 }
 
-// confirm shows the findings and what the command is going to do, and asks for confirmation. For each unreachable controller that could be part
-// of another control plane, the user has to type its name, unless it's in poweredOff.
+// confirm shows the findings and what the command is going to do, and asks for confirmation. For each unreachable
+// controller that could be part of another control plane, the user has to type its name, unless it's in poweredOff.
 func (r *recovery) confirm(ctx context.Context, confirmer *cli.Confirmer, poweredOff []string) error {
 	heading := "etcd has lost its quorum:"
 	if r.formed {
@@ -130,18 +130,21 @@ func (r *recovery) confirm(ctx context.Context, confirmer *cli.Confirmer, powere
 	for _, line := range r.findings {
 		fmt.Fprintln(confirmer.Out, "  "+line)
 	}
-	fmt.Fprintf(confirmer.Out, "%s will become the only etcd member. Changes that it doesn't have are lost.\n", r.survivor.Name())
+	fmt.Fprintf(confirmer.Out, "%s will become the only etcd member. Changes that it doesn't have are lost.\n",
+		r.survivor.Name())
 	for _, m := range r.stale() {
 		fmt.Fprintf(confirmer.Out, "%s will be reset and join again. It keeps a copy of its etcd data.\n", m.Name())
 	}
 	if r.mayHaveQuorum() {
-		fmt.Fprintln(confirmer.Out, "If an unreachable controller still runs, it could continue as a second control plane with different data.")
+		fmt.Fprintln(confirmer.Out, "If an unreachable controller still runs, it could continue as a second control "+
+			"plane with different data.")
 		for _, name := range r.lostNames() {
 			if slices.Contains(poweredOff, name) {
 				continue
 			}
 			question := fmt.Sprintf("Type %s to confirm that it's powered off or disconnected:", name)
-			if err := confirmer.ConfirmName(ctx, question, name, "rerun with --powered-off="+strings.Join(r.lostNames(), ",")); err != nil {
+			if err := confirmer.ConfirmName(ctx, question, name,
+				"rerun with --powered-off="+strings.Join(r.lostNames(), ",")); err != nil {
 				return err
 			}
 		}
@@ -159,8 +162,8 @@ func (o *Options) summary(out io.Writer, r *recovery, result step.Result, kept m
 			"clean the host:\n  %s\n", m.Name(), r.survivor.Name(), machine.CleanCommand(m.Entry))
 	}
 	if len(r.lost) > 0 {
-		fmt.Fprintf(out, "%s: if one of these controllers comes back, its etcd data may have changes that are lost now. Copy it if "+
-			"you need them.\nClean the host:\n  %s\nThen add it again:\n  %s HOST\n",
+		fmt.Fprintf(out, "%s: if one of these controllers comes back, its etcd data may have changes that are lost "+
+			"now. Copy it if you need them.\nClean the host:\n  %s\nThen add it again:\n  %s HOST\n",
 			strings.Join(r.lostNames(), ", "), machine.CleanCommand(r.lostEntry()), o.WithClusterFlags("kubectl ha-join"))
 	}
 }
@@ -181,7 +184,8 @@ func printKept(out io.Writer, kept map[string][]string) {
 	if len(kept) == 0 {
 		return
 	}
-	fmt.Fprintln(out, "These hosts keep their former etcd data, which contains every Secret. Once everything works, delete it:")
+	fmt.Fprintln(out, "These hosts keep their former etcd data, which contains every Secret. Once everything works, "+
+		"delete it:")
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
 		fmt.Fprintf(out, "  on %s: rm -r %s\n", name, shell.Join(kept[name]))
 	}

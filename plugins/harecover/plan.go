@@ -141,7 +141,9 @@ func age(ctx context.Context, client controlplane.Etcd, now time.Time) string {
 
 // working reports whether etcd has its quorum, and no recovery has anything to do with it.
 func (d situation) working() bool {
-	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.formed() || c.isolated() })
+	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, func(c candidate) bool {
+		return c.formed() || c.isolated()
+	})
 }
 
 // awaited returns the reachable controllers that an earlier recovery was adding when it ended.
@@ -159,18 +161,21 @@ func (d situation) survivor(flags string) (int, error) {
 		return choose(d.candidates, etcd.Voters(d.members()))
 	}
 	i := slices.IndexFunc(d.candidates, func(c candidate) bool { return c.formed() || c.isolated() })
-	rivals := names(d.candidates, func(c candidate) bool { return c.data == available && c.view.ReadErr == nil && !c.formed() })
+	rivals := names(d.candidates, func(c candidate) bool {
+		return c.data == available && c.view.ReadErr == nil && !c.formed()
+	})
 	if len(rivals) == 0 && i >= 0 && d.candidates[i].formed() {
 		return i, nil
 	}
 	name := d.candidates[i].name
 	if d.candidates[i].formed() {
-		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the former members have a quorum "+
-			"of their own on %s: power off the hosts whose data you don't want, and try again", name, health.List(rivals))
+		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the former members have "+
+			"a quorum of their own on %s: power off the hosts whose data you don't want, and try again", name,
+			health.List(rivals))
 	}
-	return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers have "+
-		"their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: kubectl ha-eject %s%s",
-		name, name, flags)
+	return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers "+
+		"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: kubectl "+
+		"ha-eject %s%s", name, name, flags)
 }
 
 // plan decides how to recover the control plane. flags select the cluster in commands.
@@ -253,7 +258,8 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) []error {
 	for _, m := range r.silent {
 		var unreachable *host.UnreachableError
 		if !errors.As(m.Problem, &unreachable) {
-			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or power it off", m.Problem))
+			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or "+
+				"power it off", m.Problem))
 		}
 	}
 	for _, c := range op.Snapshot.Controllers {
@@ -274,8 +280,8 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) []error {
 	return slices.Concat(problems, lb.CheckConfigured(), lb.Check(ctx, r.survivor.CA, nil, nil))
 }
 
-// checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If one responds, it returns
-// an error, because etcd may get its quorum back.
+// checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If
+// one responds, it returns an error, because etcd may get its quorum back.
 func (r *recovery) checkLost(ctx context.Context, connect machine.ConnectFunc) error {
 	if r.formed {
 		return nil
@@ -296,7 +302,8 @@ func (r *recovery) checkLost(ctx context.Context, connect machine.ConnectFunc) e
 // apiTimeout limits how long an API server may take to respond. Without a quorum, it never does.
 const apiTimeout = 5 * time.Second
 
-// checkElsewhere returns an error if the API works through the load balancer. In that case, the unreachable controllers have the quorum.
+// checkElsewhere returns an error if the API works through the load balancer. In that case, the unreachable controllers
+// have the quorum.
 func (r *recovery) checkElsewhere(ctx context.Context, op *operation.Operation) error {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()
@@ -307,8 +314,8 @@ func (r *recovery) checkElsewhere(ctx context.Context, op *operation.Operation) 
 	if _, err := op.LoadBalancer.Reach(ctx, k, r.survivor.Conn); err != nil {
 		return nil //nolint:nilerr // that's the normal case
 	}
-	return errors.New("the API still works at " + op.LoadBalancer.Config.APIServer() + ", so the unreachable controllers have the quorum: check the " +
-		"network between them and " + r.survivor.Name())
+	return errors.New("the API still works at " + op.LoadBalancer.Config.APIServer() +
+		", so the unreachable controllers have the quorum: check the network between them and " + r.survivor.Name())
 }
 
 // lostNames returns the names of the unreachable members.

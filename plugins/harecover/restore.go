@@ -136,8 +136,8 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation) []erro
 	return append(problems, r.checkGone(ctx, op)...)
 }
 
-// resumeWithin is how long a rerun continues a restore after k0s has started. Later, the cluster is probably in use, and
-// the user expects the backup's data.
+// resumeWithin is how long a rerun continues a restore after k0s has started. Later, the cluster is probably in use,
+// and the user expects the backup's data.
 const resumeWithin = time.Hour
 
 // continues reports whether the host's data comes from an interrupted restore of this backup.
@@ -148,14 +148,16 @@ func (r *restoration) continues(m *controlplane.Controller) bool {
 
 // checkData returns an error if the restore would replace data on a host, or leave the host with other data.
 func (r *restoration) checkData(m, seed *controlplane.Controller) error {
-	reset := fmt.Sprintf("copy %s/etcd/member to a safe place, and run `k0s stop; k0s reset` on it", m.Entry.DataDirOrDefault())
+	reset := fmt.Sprintf("copy %s/etcd/member to a safe place, and run `k0s stop; k0s reset` on it",
+		m.Entry.DataDirOrDefault())
 	switch {
 	case m.BelongsToCluster() && m.CA != r.ca, m.EtcdData && m.CA != r.ca:
 		return errors.New("it has data of another cluster than the backup: correct the cluster file, or " + reset)
 	case r.restored && (m == seed || seed.Starts()): // the others may be joining
 		return nil
 	case m.Note != nil && m.Note.Backup != nil && m.EtcdData:
-		return errors.New("it has data from an earlier restore: to finish that one, run `kubectl ha-init -f FILE`. Otherwise, " + reset)
+		return errors.New("it has data from an earlier restore: to finish that one, run `kubectl ha-init -f FILE`. " +
+			"Otherwise, " + reset)
 	case m.Starts() || m.Facts.Services[k0s.WorkerService] == "active":
 		return errors.New("k0s is running, and a backup can only be restored on hosts without data: " + reset)
 	case m.EtcdData:
@@ -272,8 +274,8 @@ func checkRestored(title string, cp *controlplane.ControlPlane, r *restoration) 
 	}}
 }
 
-// deleteSyncer deletes the backup's syncer if the control plane has another address now. With its SSH key, it would point
-// the former load balancers at this cluster. If the cluster file asks for a syncer, ha-init installs a new one.
+// deleteSyncer deletes the backup's syncer if the control plane has another address now. With its SSH key, it would
+// point the former load balancers at this cluster. If the cluster file asks for a syncer, ha-init installs a new one.
 func deleteSyncer(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
 	return step.Step{
 		ID:    "delete-syncer",

@@ -22,8 +22,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
-// steps returns the steps in the order in which they run. The other controllers stop first, because together with unreachable ones, they could
-// get a quorum of their own. For the same reason, HAProxy sends them no requests.
+// steps returns the steps in the order in which they run. The other controllers stop first, because together with
+// unreachable ones, they could get a quorum of their own. For the same reason, HAProxy sends them no requests.
 func steps(op *operation.Operation, r *recovery) []step.Step {
 	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
 	return []step.Step{
@@ -46,8 +46,8 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 	}
 }
 
-// checkAPI returns the check that clients reach the API. Another controller may still have the virtual address, although k0s was stopped there.
-// Then the API works there again once that controller has joined.
+// checkAPI returns the check that clients reach the API. Another controller may still have the virtual address,
+// although k0s was stopped there. Then the API works there again once that controller has joined.
 func (r *recovery) checkAPI(op *operation.Operation) operation.Check {
 	return operation.Check{Name: "load balancer", Run: func(ctx context.Context) (string, error) {
 		lb := op.LoadBalancer.Config
@@ -90,8 +90,8 @@ func writeAddress(title string, cp *controlplane.ControlPlane, m *controlplane.C
 	}
 }
 
-// recheck refuses to continue if the survivor is no longer the right one. While the user read the questions, the network or
-// another run may have repaired etcd.
+// recheck refuses to continue if the survivor is no longer the right one. While the user read the questions, the
+// network or another run may have repaired etcd.
 func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 	return step.Step{ID: "check-recovery", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		hosts := append([]*controlplane.Controller{r.survivor}, r.others...)
@@ -109,7 +109,8 @@ func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 		}
 		d := situationOf(op.Snapshot, hosts)
 		if d.working() {
-			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run `kubectl ha-status`")
+			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run " +
+				"`kubectl ha-status`")
 		}
 		if i, err := d.survivor(""); err != nil || i != 0 || d.candidates[0].formed() != r.formed {
 			return cli.Refuse("%w", &kube.OutdatedError{})
@@ -139,34 +140,37 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
-			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-				if !m.Installed() {
-					return m.K0s.WriteNote(ctx, r.notes[m])
-				}
-				if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
-					return err
-				}
-				m.MarkStopped()
-				s.Report.Host(m.Name()).Done("stopped")
-				if m == r.survivor { // an earlier recovery may have disabled it
-					return m.Conn.Service(k0s.ControllerService).Enable(ctx)
-				}
-				return m.Conn.Service(k0s.ControllerService).Disable(ctx)
-			})
+			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel,
+				func(ctx context.Context, m *controlplane.Controller) error {
+					if !m.Installed() {
+						return m.K0s.WriteNote(ctx, r.notes[m])
+					}
+					if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
+						return err
+					}
+					m.MarkStopped()
+					s.Report.Host(m.Name()).Done("stopped")
+					if m == r.survivor { // an earlier recovery may have disabled it
+						return m.Conn.Service(k0s.ControllerService).Enable(ctx)
+					}
+					return m.Conn.Service(k0s.ControllerService).Disable(ctx)
+				})
 		},
 		Undo: func(ctx context.Context) error {
 			if r.formed || r.resumed {
 				return step.ErrIrreversible
 			}
-			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-				service := m.Conn.Service(k0s.ControllerService)
-				return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
-			})
+			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel,
+				func(ctx context.Context, m *controlplane.Controller) error {
+					service := m.Conn.Service(k0s.ControllerService)
+					return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
+				})
 		},
 	})
 }
 
-// routeTimeout is how long HAProxy needs to notice that the others have stopped. Before that, it doesn't give up its last healthy server.
+// routeTimeout is how long HAProxy needs to notice that the others have stopped. Before that, it doesn't give up its
+// last healthy server.
 const routeTimeout = 15 * time.Second
 
 // route makes the survivor HAProxy's only server.
@@ -245,8 +249,8 @@ func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlp
 	return errors.Join(err, m.At(<-ended))
 }
 
-// deleteObjects deletes the Node, ControlNode, Lease and EtcdMember of each controller that's no longer an etcd member, and the Leases of lost
-// leaders.
+// deleteObjects deletes the Node, ControlNode, Lease and EtcdMember of each controller that's no longer an etcd member,
+// and the Leases of lost leaders.
 func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 	return step.Step{
 		ID:    "delete-objects",
@@ -311,8 +315,9 @@ func keepData(title string, s *machine.Settings, r *recovery) step.Step {
 	}
 }
 
-// reset deletes the data of the former control plane. The hosts join the same cluster again, so they keep their network plugin, which the
-// user may have installed by hand. `k0s reset` deletes the configuration of k0s's own plugins (k0s v1.36.3, pkg/cleanup).
+// reset deletes the data of the former control plane. The hosts join the same cluster again, so they keep their network
+// plugin, which the user may have installed by hand. `k0s reset` deletes the configuration of k0s's own plugins (k0s
+// v1.36.3, pkg/cleanup).
 func reset(title string, s *machine.Settings, r *recovery) step.Step {
 	return machine.Reset(title, s, controlplane.Machines(r.stale()), k0s.CNIDirs()...)
 }

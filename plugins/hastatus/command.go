@@ -1,5 +1,5 @@
-// Package hastatus implements `kubectl ha-status`. It shows whether the control plane is healthy, and how to fix what isn't. The rules
-// are in pkg/health.
+// Package hastatus implements `kubectl ha-status`. It shows whether the control plane is healthy, and how to fix what
+// isn't. The rules are in pkg/health.
 package hastatus
 
 import (

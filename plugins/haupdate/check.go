@@ -19,27 +19,31 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes nothing.
+// check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes
+// nothing.
 func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	lb.TolerateFailed(ctx)
-	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot), lb.CheckConfigured())); err != nil {
+	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot),
+		lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
 	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(cp, op.Workers)...)
 	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
 	problems = append(problems, machine.Problems(err)...)
 	chooseWorkers(op, d)
-	problems = append(problems, machine.Problems(machine.Each(ctx, drift.Changed(d.Hosts()), cp.Parallel, func(ctx context.Context, u *drift.Update) error {
-		err := checkChanges(u)
-		if err == nil && u.Controller != nil && u.Upgrade == "" { // otherwise, stageK0s does it with the new binary
-			err = checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
-		}
-		return err
-	}))...)
+	problems = append(problems, machine.Problems(machine.Each(ctx, drift.Changed(d.Hosts()), cp.Parallel,
+		func(ctx context.Context, u *drift.Update) error {
+			err := checkChanges(u)
+			if err == nil && u.Controller != nil && u.Upgrade == "" { // otherwise, stageK0s does it with the new binary
+				err = checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+			}
+			return err
+		}))...)
 	if len(d.Dynamic.Fields) > 0 {
 		u := d.Controllers[0]
-		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields), checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
+		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields),
+			checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
 	}
 	return d, op.Preflight(ctx, problems)
 }
@@ -73,7 +77,8 @@ func checkChanges(u *drift.Update) error {
 // checkFields returns an error if a field changes that k0s only reads when it creates a cluster.
 func checkFields(changes []config.Change) error {
 	fixed := []string{
-		"spec.network.podCIDR", "spec.network.serviceCIDR", "spec.network.provider", "spec.network.primaryAddressFamily", "spec.storage.type",
+		"spec.network.podCIDR", "spec.network.serviceCIDR", "spec.network.provider",
+		"spec.network.primaryAddressFamily", "spec.storage.type",
 		"spec.network.dualStack.enabled", "spec.network.dualStack.IPv6podCIDR", "spec.network.dualStack.IPv6serviceCIDR",
 		"spec.network.controlPlaneLoadBalancing.enabled",
 	}
@@ -95,8 +100,8 @@ func checkUpgrade(u *drift.Update, to k0s.Version) error {
 	return k0s.CheckUpgrade(from, to)
 }
 
-// checkConfig lets a k0s binary validate the new k0s.yaml, and starts the components with their new arguments and --version. They then only
-// check the arguments.
+// checkConfig lets a k0s binary validate the new k0s.yaml, and starts the components with their new arguments and
+// --version. They then only check the arguments.
 func checkConfig(ctx context.Context, u *drift.Update, binary string, components []config.ComponentArgs) error {
 	text, err := u.Config.YAML()
 	if err != nil {

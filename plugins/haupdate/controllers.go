@@ -33,8 +33,8 @@ func updateClusterConfig(title string, cp *controlplane.ControlPlane, d drift.Dy
 	}
 }
 
-// updateControllers updates one controller after the other. It stops at the first one that doesn't work with its new settings.
-// With renew, their certificates from a custom etcd CA are renewed, too.
+// updateControllers updates one controller after the other. It stops at the first one that doesn't work with its new
+// settings. With renew, their certificates from a custom etcd CA are renewed, too.
 func updateControllers(title string, op *operation.Operation, updates []*drift.Update, renew bool) step.Step {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	return step.Step{
@@ -70,8 +70,8 @@ func updateControllers(title string, op *operation.Operation, updates []*drift.U
 	}
 }
 
-// inOrder returns first the controllers that may not work, because no other one can restart until they do. The one with etcd's leader comes
-// last, so that the leadership only moves once.
+// inOrder returns first the controllers that may not work, because no other one can restart until they do. The one with
+// etcd's leader comes last, so that the leadership only moves once.
 func inOrder(updates []*drift.Update, leader *controlplane.Controller) []*drift.Update {
 	order := func(u *drift.Update) int {
 		switch {

@@ -25,7 +25,8 @@ func machines(updates []*drift.Update) []*machine.Machine {
 }
 
 // each calls a function for all hosts in parallel. If it fails on a worker, the run continues without that worker.
-func each(ctx context.Context, s *machine.Settings, updates []*drift.Update, f func(context.Context, *drift.Update) error) error {
+func each(ctx context.Context, s *machine.Settings, updates []*drift.Update,
+	f func(context.Context, *drift.Update) error) error {
 	hosts := machines(updates)
 	return s.EachHost(ctx, machine.Working(hosts), func(ctx context.Context, m *machine.Machine) error {
 		return f(ctx, updates[slices.Index(hosts, m)])
@@ -117,7 +118,8 @@ func (a *attempt) write(ctx context.Context) error {
 	return a.K0s.Reinstall(ctx, a.Install)
 }
 
-// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status from before the restart.
+// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status
+// from before the restart.
 const statusDelay = 2 * time.Second
 
 // awaitNode waits until the host's kubelet works again.
@@ -148,8 +150,9 @@ func (a *attempt) awaitNode(ctx context.Context) error {
 	})
 }
 
-// newerThan returns a function that reports whether a heartbeat was sent after a restart. The host's clock may have been set back since
-// the inspection, so a heartbeat is also new if it differs from the first one that the function has seen.
+// newerThan returns a function that reports whether a heartbeat was sent after a restart. The host's clock may have
+// been set back since the inspection, so a heartbeat is also new if it differs from the first one that the function has
+// seen.
 func newerThan(restart time.Time) func(heartbeat time.Time) bool {
 	var first time.Time
 	return func(heartbeat time.Time) bool {

@@ -37,7 +37,8 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDrainFlags(flags)
-	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, which renews their certificates")
+	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, "+
+		"which renews their certificates")
 	flags.StringArrayVar(&o.Kubeconfigs, "kubeconfig", nil,
 		"also renew the cluster's admin certificate in this file, besides ./kubeconfig and your default kubeconfig")
 }
@@ -117,8 +118,11 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
 		result.Changed, result.Elapsed = result.Changed+len(repairs), time.Since(o.began)
 		fmt.Fprintf(out, "%s.\n", result)
-		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool { return u.Entry.RunsKubelet() }) {
-			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s --restart\n", o.WithClusterFlags(commandName))
+		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool {
+			return u.Entry.RunsKubelet()
+		}) {
+			fmt.Fprintf(out, "The controllers' own kubelets need another restart to read the new settings. Run: %s "+
+				"--restart\n", o.WithClusterFlags(commandName))
 		}
 	})
 }
@@ -152,7 +156,8 @@ func consequences(d *drift.Drift, lb loadbalancer.Kind, drain operation.DrainFla
 	switch {
 	case len(drift.Changed(d.Controllers)) == 0:
 	case etcd.Tolerates(len(d.Controllers)) == 0:
-		text = "This restarts k0s. With " + cli.Count(len(d.Controllers), "controller") + ", the API is down for a few seconds at each restart.\n"
+		text = "This restarts k0s. With " + cli.Count(len(d.Controllers), "controller") +
+			", the API is down for a few seconds at each restart.\n"
 	case lb.RestartEffect() != "":
 		text = each + ". " + lb.RestartEffect() + "\n"
 	default:
@@ -165,5 +170,6 @@ func consequences(d *drift.Drift, lb loadbalancer.Kind, drain operation.DrainFla
 	if !drain.SkipDrain && len(upgraded(d.Workers)) > 0 {
 		pods = "For a new version, it drains their Nodes first."
 	}
-	return text + fmt.Sprintf("The command restarts k0s on %s at a time. %s\n", cli.Count(batchSize(len(d.Workers)), "worker"), pods)
+	return text + fmt.Sprintf("The command restarts k0s on %s at a time. %s\n",
+		cli.Count(batchSize(len(d.Workers)), "worker"), pods)
 }

@@ -40,7 +40,8 @@ func plan(ctx context.Context, op *operation.Operation, d *drift.Drift) (*machin
 	return release, op.Preflight(ctx, problems)
 }
 
-// stageK0s copies the new k0s binary to the hosts, and checks the new settings with it. k0s still runs with the old ones.
+// stageK0s copies the new k0s binary to the hosts, and checks the new settings with it. k0s still runs with the old
+// ones.
 func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift, release *machine.Release) step.Step {
 	hosts := upgraded(d.Hosts())
 	return step.Step{
@@ -67,7 +68,8 @@ func stage(ctx context.Context, cp *controlplane.ControlPlane, d *drift.Drift, r
 		return err
 	}
 	if versions = slices.Compact(versions); len(versions) > 1 {
-		return cli.Refuse("the controllers would run k0s %s and %s: use the same version for all of them", versions[0], versions[1])
+		return cli.Refuse("the controllers would run k0s %s and %s: use the same version for all of them", versions[0],
+			versions[1])
 	}
 	return each(ctx, cp.Settings, upgraded(d.Workers), func(ctx context.Context, u *drift.Update) error {
 		version, err := stageOn(ctx, cp.Settings, release, u)

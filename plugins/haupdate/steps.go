@@ -9,8 +9,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// steps returns the steps in the order in which they run. k0s doesn't restart on any host until the new settings are checked. Workers come
-// last, because a kubelet can't be newer than the API servers.
+// steps returns the steps in the order in which they run. k0s doesn't restart on any host until the new settings are
+// checked. Workers come last, because a kubelet can't be newer than the API servers.
 func (o *Options) steps(op *operation.Operation, d *drift.Drift, release *machine.Release,
 	admins []kube.Admin) []step.Step {
 	cp, s := op.ControlPlane, op.Settings

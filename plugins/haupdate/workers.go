@@ -43,20 +43,22 @@ func chooseWorkers(op *operation.Operation, d *drift.Drift) {
 	}
 }
 
-// changesWorkerConfig reports whether a setting changes that workers get from the controllers. They only read it when k0s starts.
+// changesWorkerConfig reports whether a setting changes that workers get from the controllers. They only read it when
+// k0s starts.
 func changesWorkerConfig(d *drift.Drift) bool {
 	fields := slices.Clone(d.Dynamic.Fields)
 	for _, u := range d.Controllers {
 		fields = append(fields, u.Fields...)
 	}
 	return slices.ContainsFunc(fields, func(c config.Change) bool {
-		return slices.ContainsFunc([]string{"spec.workerProfiles", "spec.featureGates", "spec.network.nodeLocalLoadBalancing", "spec.images.pause"},
+		return slices.ContainsFunc([]string{"spec.workerProfiles", "spec.featureGates",
+			"spec.network.nodeLocalLoadBalancing", "spec.images.pause"},
 			func(prefix string) bool { return strings.HasPrefix(c.Path, prefix) })
 	})
 }
 
-// markWorkers starts the update of workers that need a restart because of the controllers' settings. Once the controllers are updated, nothing
-// else would show that to a later run.
+// markWorkers starts the update of workers that need a restart because of the controllers' settings. Once the
+// controllers are updated, nothing else would show that to a later run.
 func markWorkers(title string, s *machine.Settings, d *drift.Drift) step.Step {
 	return step.Step{
 		ID:    "mark-workers",
@@ -68,7 +70,9 @@ func markWorkers(title string, s *machine.Settings, d *drift.Drift) step.Step {
 			return "", nil
 		},
 		Run: func(ctx context.Context) error {
-			return each(ctx, s, d.Workers, func(ctx context.Context, u *drift.Update) error { return u.K0s.KeepFormer(ctx, u.ServiceName()) })
+			return each(ctx, s, d.Workers, func(ctx context.Context, u *drift.Update) error {
+				return u.K0s.KeepFormer(ctx, u.ServiceName())
+			})
 		},
 	}
 }
@@ -77,7 +81,8 @@ func markWorkers(title string, s *machine.Settings, d *drift.Drift) step.Step {
 func batchSize(workers int) int { return max(1, workers/10) }
 
 // updateWorkers updates the workers in batches.
-func updateWorkers(title string, cp *controlplane.ControlPlane, workers []*drift.Update, drain operation.DrainFlags) step.Step {
+func updateWorkers(title string, cp *controlplane.ControlPlane, workers []*drift.Update,
+	drain operation.DrainFlags) step.Step {
 	return step.Step{
 		ID:     "update-workers",
 		Title:  title,
@@ -95,8 +100,8 @@ func updateWorkers(title string, cp *controlplane.ControlPlane, workers []*drift
 	}
 }
 
-// inBatches calls update for the workers that change, and stops after a batch with an error. Until the new settings work on one worker, each
-// batch only has one. If update continues without a worker, the others continue.
+// inBatches calls update for the workers that change, and stops after a batch with an error. Until the new settings
+// work on one worker, each batch only has one. If update continues without a worker, the others continue.
 func inBatches(ctx context.Context, workers []*drift.Update, update func(context.Context, *drift.Update) error) error {
 	rest := slices.DeleteFunc(drift.Changed(workers), func(u *drift.Update) bool { return u.Part == machine.Failed })
 	for size := 1; len(rest) > 0; {
@@ -112,8 +117,8 @@ func inBatches(ctx context.Context, workers []*drift.Update, update func(context
 	return nil
 }
 
-// updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that can't be drained, the
-// run continues without the worker.
+// updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that
+// can't be drained, the run continues without the worker.
 func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt, flags operation.DrainFlags) error {
 	restart := &machine.Restart{Host: a.Machine, Start: a.RestartK0s}
 	if a.node.Name != "" {

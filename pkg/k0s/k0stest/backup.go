@@ -16,8 +16,8 @@ import (
 // BackupTime is the time of the etcd snapshot in Backup.
 var BackupTime = time.Date(2026, 7, 1, 12, 0, 0, 0, time.UTC) //nolint:gochecknoglobals // it never changes
 
-// BackupFiles returns the names and contents of the files in a complete backup. The etcd snapshot has a valid checksum, but isn't a
-// database.
+// BackupFiles returns the names and contents of the files in a complete backup. The etcd snapshot has a valid checksum,
+// but isn't a database.
 func BackupFiles() map[string]string {
 	database := strings.Repeat("database", 512)
 	sum := sha256.Sum256([]byte(database))

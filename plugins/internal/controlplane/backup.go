@@ -13,8 +13,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// ScheduleBackups sets up scheduled backups on all controllers. If wanted is nil, the settings come from a controller that already has
-// them. If there's none, the step does nothing.
+// ScheduleBackups sets up scheduled backups on all controllers. If wanted is nil, the settings come from a controller
+// that already has them. If there's none, the step does nothing.
 func ScheduleBackups(title string, cp *ControlPlane, wanted *k0s.BackupSchedule) step.Step {
 	return step.Step{
 		ID:    "schedule-backups",
@@ -87,8 +87,8 @@ func (cp *ControlPlane) BackupSchedule(ctx context.Context) (*k0s.BackupSchedule
 	return nil, nil
 }
 
-// backupTimers returns the schedules that the controllers have and should have. Controllers without systemd can't have any. If no backups
-// are scheduled or wanted, the result is empty.
+// backupTimers returns the schedules that the controllers have and should have. Controllers without systemd can't have
+// any. If no backups are scheduled or wanted, the result is empty.
 func (cp *ControlPlane) backupTimers(ctx context.Context, wanted *k0s.BackupSchedule) ([]*backupTimer, error) {
 	if wanted == nil {
 		var err error
@@ -116,7 +116,8 @@ func (cp *ControlPlane) backupTimers(ctx context.Context, wanted *k0s.BackupSche
 	})
 }
 
-// stagger gives all controllers the same settings, but different times. Controllers that already have this interval keep their times.
+// stagger gives all controllers the same settings, but different times. Controllers that already have this interval
+// keep their times.
 func stagger(all []*backupTimer, settings k0s.BackupSchedule) {
 	var taken []time.Duration
 	keeps := func(t *backupTimer) bool {
@@ -138,8 +139,8 @@ func stagger(all []*backupTimer, settings k0s.BackupSchedule) {
 	}
 }
 
-// TakeBackups takes a backup on each controller whose schedule has changed since the last one. This shows whether the copy command
-// works.
+// TakeBackups takes a backup on each controller whose schedule has changed since the last one. This shows whether the
+// copy command works.
 func TakeBackups(title string, cp *ControlPlane, wanted k0s.BackupSchedule) step.Step {
 	untested := func(ctx context.Context) ([]*backupTimer, error) {
 		all, err := cp.backupTimers(ctx, &wanted)
@@ -226,7 +227,9 @@ func UnscheduleBackups(title string, cp *ControlPlane) step.Step {
 			if err != nil {
 				return err
 			}
-			err = machine.Each(ctx, list, cp.Parallel, func(ctx context.Context, m *Controller) error { return m.K0s.UnscheduleBackups(ctx) })
+			err = machine.Each(ctx, list, cp.Parallel, func(ctx context.Context, m *Controller) error {
+				return m.K0s.UnscheduleBackups(ctx)
+			})
 			if err != nil {
 				return err
 			}

@@ -34,8 +34,8 @@ func (cp *ControlPlane) CheckK0s() []error {
 			problem(m, "k0s uses the configuration file %s: move it to %s, where k0s's commands look for it, and reinstall the "+
 				"service", m.Status().Vars.StartupConfigPath, k0s.ConfigPath)
 		case m.New && disables(m.Entry, Konnectivity) != cp.Disables(Konnectivity):
-			problem(m, "%s is enabled here or on %s, but not on both: use the same --disable-components for all controllers", Konnectivity,
-				cp.Seed.Conn.Name())
+			problem(m, "%s is enabled here or on %s, but not on both: use the same --disable-components for all "+
+				"controllers", Konnectivity, cp.Seed.Conn.Name())
 		case m.CA == "" && m.EtcdData:
 			problem(m, "found data of a former etcd member in %s: run `k0s reset` on it", m.Entry.DataDirOrDefault())
 		}
@@ -110,8 +110,8 @@ func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
 	}
 }
 
-// CompareMembers compares etcd's members with the controllers in the file. It sets Controller.Voter and cp.Unlisted, and returns an
-// error for each host that doesn't match its etcd member.
+// CompareMembers compares etcd's members with the controllers in the file. It sets Controller.Voter and cp.Unlisted,
+// and returns an error for each host that doesn't match its etcd member.
 func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
 	var problems []error
 	cp.MarkVoters(members)
@@ -149,7 +149,8 @@ func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
 			problems = append(problems, err)
 			continue
 		}
-		cp.Unlisted = append(cp.Unlisted, haproxy.BackendServer{Name: strings.ToLower(member.Name), Address: address, Active: true})
+		cp.Unlisted = append(cp.Unlisted, haproxy.BackendServer{Name: strings.ToLower(member.Name), Address: address,
+			Active: true})
 	}
 	return problems
 }
@@ -183,8 +184,8 @@ func peerAddress(member etcd.Member) (netip.Addr, error) {
 			return address.Unmap(), nil
 		}
 	}
-	return netip.Addr{}, fmt.Errorf("etcd member %s isn't in the cluster file, and its peer URL contains a hostname (%s): add "+
-		"its host to the cluster file", member, strings.Join(member.PeerURLs, ", "))
+	return netip.Addr{}, fmt.Errorf("etcd member %s isn't in the cluster file, and its peer URL contains a hostname "+
+		"(%s): add its host to the cluster file", member, strings.Join(member.PeerURLs, ", "))
 }
 
 func (cp *ControlPlane) controllerAt(member etcd.Member) *Controller {

@@ -70,8 +70,8 @@ func (cp *ControlPlane) CheckHosts(lb *config.LoadBalancer) []error {
 	return problems
 }
 
-// checkRole returns an error if the host runs a k0s whose cluster is unknown, because it isn't a controller with its data
-// in the expected place.
+// checkRole returns an error if the host runs a k0s whose cluster is unknown, because it isn't a controller with its
+// data in the expected place.
 func (m *Controller) checkRole() error {
 	switch {
 	case m.Running() && !strings.HasPrefix(m.Status().Role, "controller"):
@@ -97,13 +97,14 @@ func (cp *ControlPlane) checkAddress(lb *config.LoadBalancer) error {
 	case external == "" || config.SameAddress(external, lb.Address) || lb.HasHost(external) || cp.HasAddress(external):
 		return nil
 	}
-	return fmt.Errorf("%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to another cluster: "+
-		"correct one of them. To change the address, list the load balancer with the old one as a host",
+	return fmt.Errorf("%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to another "+
+		"cluster: correct one of them. To change the address, list the load balancer with the old one as a host",
 		k0s.ConfigPath, external, lb.Address)
 }
 
-// EndRecovery deletes the notes of a recovery or restore. Call it once all controllers work, because then there's nothing
-// left to continue. It also lets k0s start at boot again. Errors are only warnings, because such notes are void.
+// EndRecovery deletes the notes of a recovery or restore. Call it once all controllers work, because then there's
+// nothing left to continue. It also lets k0s start at boot again. Errors are only warnings, because such notes are
+// void.
 func (cp *ControlPlane) EndRecovery(ctx context.Context) {
 	err := machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m.Note == nil {

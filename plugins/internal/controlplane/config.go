@@ -14,8 +14,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// sharedConfig returns the running cluster's configuration, because all controllers need the same settings. For a new cluster, it's the
-// one in the cluster file.
+// sharedConfig returns the running cluster's configuration, because all controllers need the same settings. For a new
+// cluster, it's the one in the cluster file.
 func (cp *ControlPlane) sharedConfig() config.Object {
 	if cp.Existed() && cp.Seed.Config != nil {
 		return cp.Seed.Config
@@ -32,19 +32,21 @@ func (cp *ControlPlane) NeedsNetwork(nodes []kube.Node) bool {
 func (cp *ControlPlane) newConfig(m *Controller) config.Object {
 	object, _ := cp.WithAddresses(cp.sharedConfig(), m)
 	if s := m.Entry.Conn.SSH; s != nil && s.Address != m.Address.String() {
-		// Clients may use the same name or public address as we do. With NAT, the host doesn't know it itself. k0sctl adds it, too.
+		// Clients may use the same name or public address as we do. With NAT, the host doesn't know it itself. k0sctl
+		// adds it, too.
 		object, _ = object.ForController("", "", []string{s.Address})
 	}
 	if lb := cp.File.LoadBalancer; lb.CPLB && !cp.isPeer(m) {
-		// Until UpdatePeers has run, the controller would also assign the virtual address to itself. But the others already forward connections
-		// to it, so its certificate needs the address. k0s only adds that if its own load balancing is on.
+		// Until UpdatePeers has run, the controller would also assign the virtual address to itself. But the others
+		// already forward connections to it, so its certificate needs the address. k0s only adds that if its own load
+		// balancing is on.
 		object, _ = object.WithCPLB(false).ForController("", "", []string{lb.Address})
 	}
 	return object
 }
 
-// WithAddresses returns a copy of a k0s.yaml with the addresses of the controller and the load balancer, and a description of each
-// change.
+// WithAddresses returns a copy of a k0s.yaml with the addresses of the controller and the load balancer, and a
+// description of each change.
 func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config.Object, []string) {
 	lb := cp.File.LoadBalancer
 	if lb.Internal() { // k0s itself adds the virtual address to the certificate
@@ -72,8 +74,9 @@ func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config
 	return object, changes
 }
 
-// MissingExternalAddress returns the existing members that don't have the load balancer's address as externalAddress: it isn't in their
-// k0s.yaml, or k0s wasn't restarted after the change. Controllers that haven't joined get the address when they join.
+// MissingExternalAddress returns the existing members that don't have the load balancer's address as externalAddress:
+// it isn't in their k0s.yaml, or k0s wasn't restarted after the change. Controllers that haven't joined get the address
+// when they join.
 func (cp *ControlPlane) MissingExternalAddress() []*Controller {
 	address := cp.File.LoadBalancer.Address
 	if cp.File.LoadBalancer.Internal() {
@@ -96,7 +99,8 @@ func (cp *ControlPlane) MissingExternalAddress() []*Controller {
 func (cp *ControlPlane) checkRunningConfig() []error {
 	var problems []error
 	problem := func(format string, args ...any) {
-		problems = append(problems, fmt.Errorf("%s: %s: "+format, append([]any{cp.Seed.Conn.Name(), k0s.ConfigPath}, args...)...))
+		problems = append(problems, fmt.Errorf("%s: %s: "+format,
+			append([]any{cp.Seed.Conn.Name(), k0s.ConfigPath}, args...)...))
 	}
 	running := cp.Seed.Config
 	if storage := running.StorageType(); storage != "etcd" {

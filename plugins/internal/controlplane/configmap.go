@@ -14,11 +14,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// ConfigMap is the name of the ConfigMap kubectl-ha in messages. They show it where they'd otherwise show the name of the cluster file.
+// ConfigMap is the name of the ConfigMap kubectl-ha in messages. They show it where they'd otherwise show the name of
+// the cluster file.
 const ConfigMap = "kube-system/" + kube.NoteName
 
-// SaveHosts updates the ConfigMap kubectl-ha. For commands without a cluster file, it says how to reach the load balancer and the
-// controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't list the members in leaving.
+// SaveHosts updates the ConfigMap kubectl-ha. For commands without a cluster file, it says how to reach the load
+// balancer and the controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't
+// list the members in leaving.
 func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step {
 	return step.Step{
 		ID:    "update-configmap",
@@ -34,8 +36,8 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 			return "already up to date", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{fmt.Sprintf("ConfigMap %s: load balancer settings, and the user, address and port of each controller and "+
-				"HAProxy host", ConfigMap)}, nil
+			return []string{fmt.Sprintf("ConfigMap %s: load balancer settings, and the user, address and port of "+
+				"each controller and HAProxy host", ConfigMap)}, nil
 		},
 		Run: func(ctx context.Context) error {
 			k, _, now, err := cp.compareConfigMap(ctx, leaving)
@@ -62,8 +64,8 @@ func (cp *ControlPlane) compareConfigMap(ctx context.Context, leaving []etcd.Mem
 	return k, before, now, err
 }
 
-// portableFile returns the new content of the ConfigMap. It lists the controllers that are members after this run. Members that aren't
-// in the cluster file keep their existing entries.
+// portableFile returns the new content of the ConfigMap. It lists the controllers that are members after this run.
+// Members that aren't in the cluster file keep their existing entries.
 func (cp *ControlPlane) portableFile(ctx context.Context, before string, leaving []etcd.Member) (string, error) {
 	members, err := cp.EtcdMembers(ctx)
 	if err != nil {

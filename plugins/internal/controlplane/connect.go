@@ -65,8 +65,8 @@ type apiClient struct {
 	via *route
 }
 
-// route connects to the API server on a host, which can change. The admin kubeconfig of one controller works for all of them: the
-// cluster has one CA, and each API server's certificate is valid for localhost.
+// route connects to the API server on a host, which can change. The admin kubeconfig of one controller works for all of
+// them: the cluster has one CA, and each API server's certificate is valid for localhost.
 type route struct {
 	mu   sync.Mutex
 	host machine.Conn

@@ -106,8 +106,9 @@ func (m *Controller) readCA(ctx context.Context) error {
 	return err
 }
 
-// readAddress finds the address that k0s uses on a host that has already joined. The certificate of its etcd contains it (k0s v1.36.3,
-// pkg/component/controller/etcd.go). The address in the file takes precedence, so that checks find a wrong one.
+// readAddress finds the address that k0s uses on a host that has already joined. The certificate of its etcd contains
+// it (k0s v1.36.3, pkg/component/controller/etcd.go). The address in the file takes precedence, so that checks find a
+// wrong one.
 func (m *Controller) readAddress(ctx context.Context) error {
 	if m.Entry.PrivateAddress != "" {
 		return nil
@@ -146,11 +147,12 @@ func (m *Controller) findEtcdData(ctx context.Context) (err error) {
 	return err
 }
 
-// complete reports whether the host has joined a control plane. A failed join leaves a token, or a CA without a database.
+// complete reports whether the host has joined a control plane. A failed join leaves a token, or a CA without a
+// database.
 func (m *Controller) complete() bool { return m.BelongsToCluster() && m.EtcdData && !m.leftover }
 
-// statusTimeout is the timeout for `k0s status`. On a controller with a kubelet, the first call takes a second, or five minutes
-// if the kubelet doesn't start (k0s v1.36.3, pkg/component/status).
+// statusTimeout is the timeout for `k0s status`. On a controller with a kubelet, the first call takes a second, or five
+// minutes if the kubelet doesn't start (k0s v1.36.3, pkg/component/status).
 const statusTimeout = 10 * time.Second
 
 // askStatus returns a function that runs `k0s status` once, because that's slow and not every command needs it.
@@ -179,16 +181,16 @@ func (m *Controller) Status() *k0s.Status {
 // Running reports whether k0s responded on the host.
 func (m *Controller) Running() bool { return m.Status() != nil }
 
-// MarkStopped makes Running return false until k0s responds again. Use it after stopping k0s, and if k0s responds although its API server
-// can't work.
+// MarkStopped makes Running return false until k0s responds again. Use it after stopping k0s, and if k0s responds
+// although its API server can't work.
 func (m *Controller) MarkStopped() {
 	m.status = nil
 	m.closeEtcd()
 	m.closeAPI()
 }
 
-// up returns an error if the host's API server isn't ready, or if k0s doesn't respond. k0s only creates its status socket after the
-// API server is ready.
+// up returns an error if the host's API server isn't ready, or if k0s doesn't respond. k0s only creates its status
+// socket after the API server is ready.
 func (m *Controller) up(ctx context.Context) error {
 	if err := m.Ready(ctx); err != nil {
 		return err
@@ -214,7 +216,8 @@ func (m *Controller) explain(ctx context.Context, err error) error {
 	return fmt.Errorf("%w%s: see `journalctl -u k0scontroller` on %s", err, last, m.Conn.Name())
 }
 
-// addresses returns the addresses at which other hosts may reach this one. If the host is unreachable, that's only the one in the file.
+// addresses returns the addresses at which other hosts may reach this one. If the host is unreachable, that's only the
+// one in the file.
 func (m *Controller) addresses() []netip.Addr {
 	var list []netip.Addr
 	if m.Address.IsValid() {
@@ -226,8 +229,8 @@ func (m *Controller) addresses() []netip.Addr {
 	return list
 }
 
-// clientAddress returns the address at which users reach the API server. That's the one they use for SSH, unless the server's certificate
-// doesn't contain it. k0s adds the addresses of all interfaces and the SANs in k0s.yaml.
+// clientAddress returns the address at which users reach the API server. That's the one they use for SSH, unless the
+// server's certificate doesn't contain it. k0s adds the addresses of all interfaces and the SANs in k0s.yaml.
 func (m *Controller) clientAddress() string {
 	address := m.Entry.Conn.Address()
 	ip, err := netip.ParseAddr(address)

@@ -1,4 +1,5 @@
-// Package controlplane works on the controllers: their k0s configuration, their etcd members, and the Kubernetes API that they serve.
+// Package controlplane works on the controllers: their k0s configuration, their etcd members, and the Kubernetes API
+// that they serve.
 package controlplane
 
 import (
@@ -23,11 +24,11 @@ import (
 type ControlPlane struct {
 	*machine.Settings
 	File *config.File
-	// Seed is the controller that the others join. Commands use its API server and its etcd member. It's a running member, or else the
-	// first controller in the file. If no controller is reachable, it's nil.
+	// Seed is the controller that the others join. Commands use its API server and its etcd member. It's a running
+	// member, or else the first controller in the file. If no controller is reachable, it's nil.
 	Seed *Controller
-	// Unlisted are members that aren't in Controllers: those that aren't in the file, and tolerated unreachable ones. HAProxy keeps sending
-	// traffic to them.
+	// Unlisted are members that aren't in Controllers: those that aren't in the file, and tolerated unreachable ones.
+	// HAProxy keeps sending traffic to them.
 	Unlisted []haproxy.BackendServer
 	// Override applies the user's SSH flags to a connection to a host that isn't in the file. It's nil without such flags.
 	Override func(config.Connection) config.Connection
@@ -198,8 +199,8 @@ func (cp *ControlPlane) Version() string {
 	return cp.Seed.Facts.K0sVersion
 }
 
-// HealthCheckCertificate creates a client certificate for HAProxy's health checks. It returns the certificate with its key, and the CA
-// that signed it.
+// HealthCheckCertificate creates a client certificate for HAProxy's health checks. It returns the certificate with its
+// key, and the CA that signed it.
 func (cp *ControlPlane) HealthCheckCertificate(ctx context.Context) (ca, client []byte, err error) {
 	if ca, err = cp.Seed.Conn.ReadFile(ctx, cp.Seed.K0s.PKI("ca.crt")); err == nil {
 		client, err = cp.Seed.K0s.ClientCertificate(ctx, haproxy.ClientUser)
@@ -246,8 +247,8 @@ func Machines(controllers []*Controller) []*machine.Machine {
 	return hosts
 }
 
-// Lock keeps other commands from changing the control plane. It locks a file on all reachable controllers, because other commands may reach
-// different ones. All commands use the same order, so they can't block each other.
+// Lock keeps other commands from changing the control plane. It locks a file on all reachable controllers, because
+// other commands may reach different ones. All commands use the same order, so they can't block each other.
 func (cp *ControlPlane) Lock(ctx context.Context) (unlock func(), err error) {
 	var hosts []machine.Conn
 	for _, m := range machine.Filter(cp.all(), isInspected) {
@@ -260,14 +261,14 @@ func (cp *ControlPlane) Lock(ctx context.Context) (unlock func(), err error) {
 // Voters returns how many voting members the control plane has once all controllers in the file have joined.
 func (cp *ControlPlane) Voters() int { return len(cp.Controllers()) + len(cp.Unlisted) }
 
-// isMember reports whether a controller is a member of the control plane. While the control plane is down, every controller with etcd
-// data counts as a member. In a new cluster, the seed is the first member.
+// isMember reports whether a controller is a member of the control plane. While the control plane is down, every
+// controller with etcd data counts as a member. In a new cluster, the seed is the first member.
 func (cp *ControlPlane) isMember(m *Controller) bool {
 	return m == cp.Seed || m.Voter || cp.membersUnknown() && m.BelongsToCluster() && m.EtcdData
 }
 
-// MemberServers returns the backend servers for the members of the control plane. If complete is false, there may be members that
-// aren't in the list.
+// MemberServers returns the backend servers for the members of the control plane. If complete is false, there may be
+// members that aren't in the list.
 func (cp *ControlPlane) MemberServers() (servers []haproxy.BackendServer, complete bool) {
 	all, complete := cp.ReservedServers()
 	return slices.DeleteFunc(all, func(s haproxy.BackendServer) bool { return !s.Active }), complete

@@ -23,12 +23,12 @@ func (cp *ControlPlane) LeaveOut(members []etcd.Member, wanted []*config.HostEnt
 	}
 }
 
-// TolerateReady tolerates members whose hosts are unreachable over SSH, if the API shows that they're healthy. Then other
-// controllers can still join. The member's own API server has to be ready, which requires that its etcd member serves
-// linearizable reads. It also has to run the same version as the others, and the EtcdMember has to be Joined.
+// TolerateReady tolerates members whose hosts are unreachable over SSH, if the API shows that they're healthy. Then
+// other controllers can still join. The member's own API server has to be ready, which requires that its etcd member
+// serves linearizable reads. It also has to run the same version as the others, and the EtcdMember has to be Joined.
 //
-// The member's own alarms and member list aren't needed. An alarm applies to the whole cluster, so the seed's etcd reports it.
-// And a member that serves linearizable reads has applied all membership changes.
+// The member's own alarms and member list aren't needed. An alarm applies to the whole cluster, so the seed's etcd
+// reports it. And a member that serves linearizable reads has applied all membership changes.
 func (cp *ControlPlane) TolerateReady(s *health.Snapshot, members []etcd.Member) {
 	for _, m := range cp.Unreachable() {
 		i := slices.IndexFunc(members, m.Runs)
@@ -105,13 +105,15 @@ func (cp *ControlPlane) checkExternalAddress() []error {
 	return problems
 }
 
-// checkVersions returns an error for each member whose k0s version differs from the seed's, because an upgrade may be incomplete.
+// checkVersions returns an error for each member whose k0s version differs from the seed's, because an upgrade may be
+// incomplete.
 func (cp *ControlPlane) checkVersions() []error {
 	var problems []error
 	for _, m := range cp.Controllers() {
 		if m.Voter && !k0s.SameVersion(m.Facts.K0sVersion, cp.Seed.Facts.K0sVersion) {
-			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with `kubectl ha-update -f FILE`",
-				m.Conn.Name(), m.Facts.K0sVersion, cp.Seed.Conn.Name(), cp.Seed.Facts.K0sVersion))
+			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with "+
+				"`kubectl ha-update -f FILE`", m.Conn.Name(), m.Facts.K0sVersion, cp.Seed.Conn.Name(),
+				cp.Seed.Facts.K0sVersion))
 		}
 	}
 	return problems

@@ -63,11 +63,12 @@ func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
 	return lines, nil
 }
 
-// join adds the controllers one after another, because etcd allows only one learner at a time. To save time, it starts a host as
-// soon as the previous one is a voter, before that one's API server is ready.
+// join adds the controllers one after another, because etcd allows only one learner at a time. To save time, it starts
+// a host as soon as the previous one is a voter, before that one's API server is ready.
 func (cp *ControlPlane) join(ctx context.Context) error {
 	hosts := cp.joining(ctx)
-	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() && k0s.JoinsAsVoter(cp.Version()) {
+	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() &&
+		k0s.JoinsAsVoter(cp.Version()) {
 		cp.Report.Warn("with k0s before v1.35.5, the API pauses for a few seconds while the second controller joins")
 	}
 	token, err := cp.prepareJoin(ctx, hosts)
@@ -94,9 +95,10 @@ func (cp *ControlPlane) join(ctx context.Context) error {
 	return errors.Join(append(errs, cp.withdrawToken(ctx, Machines(hosts), token))...)
 }
 
-// createToken creates a join token for this many hosts. Its expiry only matters if the program is killed before it can invalidate the
-// token. Without a load balancer in front of the controllers, hosts join through the seed, because the address in k0s's token may not respond:
-// it can belong to a controller that's down, or be a virtual one that no controller has yet.
+// createToken creates a join token for this many hosts. Its expiry only matters if the program is killed before it can
+// invalidate the token. Without a load balancer in front of the controllers, hosts join through the seed, because the
+// address in k0s's token may not respond: it can belong to a controller that's down, or be a virtual one that no
+// controller has yet.
 func (cp *ControlPlane) createToken(ctx context.Context, role string, hosts int) (*k0s.Token, error) {
 	expiry := time.Duration(hosts+1) * max(cp.Timeout, 5*time.Minute)
 	token, err := cp.Seed.K0s.CreateToken(ctx, role, expiry)
@@ -115,9 +117,10 @@ func (cp *ControlPlane) createToken(ctx context.Context, role string, hosts int)
 	return &token, cp.Seed.At(err)
 }
 
-// WithToken creates a join token for the role "worker" or "controller", and calls a function that gives it to the hosts. Then it
-// invalidates the token and overwrites its copies on the hosts.
-func (cp *ControlPlane) WithToken(ctx context.Context, role string, hosts []*machine.Machine, use func(k0s.Token) error) error {
+// WithToken creates a join token for the role "worker" or "controller", and calls a function that gives it to the
+// hosts. Then it invalidates the token and overwrites its copies on the hosts.
+func (cp *ControlPlane) WithToken(ctx context.Context, role string, hosts []*machine.Machine,
+	use func(k0s.Token) error) error {
 	token, err := cp.createToken(ctx, role, len(hosts))
 	if err != nil {
 		return err
@@ -125,8 +128,8 @@ func (cp *ControlPlane) WithToken(ctx context.Context, role string, hosts []*mac
 	return errors.Join(use(*token), cp.withdrawToken(ctx, hosts, token))
 }
 
-// withdrawToken invalidates the token and overwrites its copies on the hosts. If the run was interrupted, it leaves that to
-// the next run, which may continue a join that needs it.
+// withdrawToken invalidates the token and overwrites its copies on the hosts. If the run was interrupted, it leaves
+// that to the next run, which may continue a join that needs it.
 func (cp *ControlPlane) withdrawToken(ctx context.Context, hosts []*machine.Machine, token *k0s.Token) error {
 	if token == nil || ctx.Err() != nil {
 		return nil
@@ -157,8 +160,8 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 			if err := m.K0s.MoveEtcdData(ctx, kept); err != nil {
 				return err
 			}
-			cp.Report.Warn(fmt.Sprintf("%s has etcd data from an earlier join, which is now in %s: delete it if you don't need it",
-				m.Name(), kept))
+			cp.Report.Warn(fmt.Sprintf("%s has etcd data from an earlier join, which is now in %s: delete it if you "+
+				"don't need it", m.Name(), kept))
 			if err := m.K0s.Reset(ctx); err != nil {
 				return err
 			}
@@ -170,8 +173,8 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 	})
 }
 
-// stopNewcomers returns the hosts that join as new members, and so need a token. It stops k0s on them, and removes their old etcd
-// members that have no data.
+// stopNewcomers returns the hosts that join as new members, and so need a token. It stops k0s on them, and removes
+// their old etcd members that have no data.
 func (cp *ControlPlane) stopNewcomers(ctx context.Context, hosts []*Controller) ([]*Controller, error) {
 	var newcomers []*Controller
 	for _, m := range hosts {
@@ -186,8 +189,8 @@ func (cp *ControlPlane) stopNewcomers(ctx context.Context, hosts []*Controller) 
 	return newcomers, nil
 }
 
-// stopUnlessJoined reports whether the host is a member, or can continue an interrupted join. A host without etcd data joins as a new
-// member. stopUnlessJoined stops k0s on it first, because k0s could still join with an old token.
+// stopUnlessJoined reports whether the host is a member, or can continue an interrupted join. A host without etcd data
+// joins as a new member. stopUnlessJoined stops k0s on it first, because k0s could still join with an old token.
 func (cp *ControlPlane) stopUnlessJoined(ctx context.Context, m *Controller) (bool, error) {
 	data, err := m.K0s.HasEtcdData(ctx)
 	if err != nil {
@@ -211,9 +214,9 @@ func (cp *ControlPlane) stopUnlessJoined(ctx context.Context, m *Controller) (bo
 	return false, cp.removeIdle(ctx, m)
 }
 
-// removeIdle removes the etcd member of a host that has never started and has no data. That happens if k0s is stopped right
-// after it has asked to join. etcd allows only one learner, so this one would block all others. If k0s has added it as a voter,
-// its address couldn't be added again.
+// removeIdle removes the etcd member of a host that has never started and has no data. That happens if k0s is stopped
+// right after it has asked to join. etcd allows only one learner, so this one would block all others. If k0s has added
+// it as a voter, its address couldn't be added again.
 func (cp *ControlPlane) removeIdle(ctx context.Context, m *Controller) error {
 	member, err := cp.memberOf(ctx, m)
 	if errors.Is(err, errNoMember) {
@@ -235,8 +238,8 @@ func (cp *ControlPlane) changeMember(ctx context.Context, request func(Etcd, con
 	return request(client, ctx, member)
 }
 
-// enter starts a controller and waits until it's an etcd voter. It promotes the learner itself, because k0s only looks for
-// learners now and then.
+// enter starts a controller and waits until it's an etcd voter. It promotes the learner itself, because k0s only looks
+// for learners now and then.
 func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 	line := cp.Report.Host(m.Name())
 	line.Update("starting")
@@ -272,9 +275,9 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 // undoTimeout limits how long undoing a join may take. Without its etcd member, k0s takes half a minute to stop.
 const undoTimeout = 2 * time.Minute
 
-// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.35.5, k0s adds voters
-// instead of learners, and they count toward the quorum even if they never start. If the run was interrupted,
-// undoJoin does nothing, because the next run continues the join.
+// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.35.5, k0s
+// adds voters instead of learners, and they count toward the quorum even if they never start. If the run was
+// interrupted, undoJoin does nothing, because the next run continues the join.
 func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	if ctx.Err() != nil {
 		return nil
@@ -282,7 +285,8 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
 	defer cancel()
 	partlyJoined := func(err error) error {
-		return fmt.Errorf("%s is only partly joined: %w: rerun the command, or `kubectl ha-recover` if etcd has lost its quorum", m.Conn.Name(), err)
+		return fmt.Errorf("%s is only partly joined: %w: rerun the command, or `kubectl ha-recover` if etcd has lost "+
+			"its quorum", m.Conn.Name(), err)
 	}
 	member, err := cp.memberOf(ctx, m)
 	if err != nil && !errors.Is(err, errNoMember) {
@@ -291,8 +295,8 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	if err == nil && !member.Idle() {
 		return nil
 	}
-	// Remove the learner even if its host is unreachable, because etcd allows only one. Remove it before k0s stops: if it has
-	// just become a voter, stopping it first could cost the quorum.
+	// Remove the learner even if its host is unreachable, because etcd allows only one. Remove it before k0s stops: if
+	// it has just become a voter, stopping it first could cost the quorum.
 	if err == nil {
 		if err := cp.changeMember(ctx, Etcd.RemoveIdle, member); err != nil {
 			return partlyJoined(err)
@@ -303,9 +307,8 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 		err = m.K0s.Reset(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("%s is only partly joined: %w: rerun the command once it's reachable, or run `k0s stop && k0s reset` "+
-			"on it",
-			m.Conn.Name(), err)
+		return fmt.Errorf("%s is only partly joined: %w: rerun the command once it's reachable, or run "+
+			"`k0s stop && k0s reset` on it", m.Conn.Name(), err)
 	}
 	return nil
 }

@@ -161,7 +161,8 @@ func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
 }
 
 // observeFrom checks the API server of a controller that SSH can't reach, from another one.
-func (cp *ControlPlane) observeFrom(ctx context.Context, from *Controller, c *health.Controller, members []etcd.Member) {
+func (cp *ControlPlane) observeFrom(ctx context.Context, from *Controller, c *health.Controller,
+	members []etcd.Member) {
 	ctx, cancel := cp.WithPatience(ctx)
 	defer cancel()
 	address := c.Address

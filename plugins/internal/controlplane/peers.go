@@ -17,9 +17,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// With k0s's own load balancing, keepalived on the controllers assigns the virtual address to one of them. If it uses unicast, the k0s.yaml
-// of each controller lists all others. A controller whose packets don't reach another one would lose the address to it, and both would
-// have it.
+// With k0s's own load balancing, keepalived on the controllers assigns the virtual address to one of them. If it uses
+// unicast, the k0s.yaml of each controller lists all others. A controller whose packets don't reach another one would
+// lose the address to it, and both would have it.
 
 // othersThan returns the addresses of the other controllers, as if every controller in the file had joined.
 func (cp *ControlPlane) othersThan(m *Controller) []string {
@@ -40,7 +40,8 @@ func (cp *ControlPlane) isPeer(m *Controller) bool {
 	})
 }
 
-// checkCPLB returns the reasons why the running control plane's own load balancing isn't the one in the cluster file, or can't be updated.
+// checkCPLB returns the reasons why the running control plane's own load balancing isn't the one in the cluster file,
+// or can't be updated.
 func (cp *ControlPlane) checkCPLB() []error {
 	lb := cp.File.LoadBalancer
 	on := slices.ContainsFunc(cp.Controllers(), func(m *Controller) bool { return m.Config.CPLB() }) // after an interrupted join, it's off on some
@@ -51,11 +52,12 @@ func (cp *ControlPlane) checkCPLB() []error {
 		}
 		switch source := m.Config.UnicastSource(); {
 		case !on || !config.SameAddress(m.Config.VirtualAddress(), lb.Address):
-			problems = append(problems, fmt.Errorf("%s: %s: k0s's own load balancing is off, or doesn't have the address %s: correct "+
-				"controlPlaneLoadBalancing there or in the cluster file", m.Conn.Name(), k0s.ConfigPath, lb.Address))
+			problems = append(problems, fmt.Errorf("%s: %s: k0s's own load balancing is off, or doesn't have the "+
+				"address %s: correct controlPlaneLoadBalancing there or in the cluster file", m.Conn.Name(),
+				k0s.ConfigPath, lb.Address))
 		case source != "" && source != m.Address.String():
-			problems = append(problems, fmt.Errorf("%s: %s: unicastSourceIP is %s, but the other controllers use the address %s: correct one "+
-				"of them", m.Conn.Name(), k0s.ConfigPath, source, m.Address))
+			problems = append(problems, fmt.Errorf("%s: %s: unicastSourceIP is %s, but the other controllers use the "+
+				"address %s: correct one of them", m.Conn.Name(), k0s.ConfigPath, source, m.Address))
 		}
 	}
 	return problems
@@ -68,14 +70,14 @@ func (cp *ControlPlane) checkPeers() []error {
 	}
 	var problems []error
 	for _, s := range cp.Unlisted {
-		problems = append(problems, fmt.Errorf("%s (%s): its %s has to list the new controllers as unicast peers: restore SSH access, and add "+
-			"the host to the cluster file", s.Name, s.Address, k0s.ConfigPath))
+		problems = append(problems, fmt.Errorf("%s (%s): its %s has to list the new controllers as unicast peers: "+
+			"restore SSH access, and add the host to the cluster file", s.Name, s.Address, k0s.ConfigPath))
 	}
 	return problems
 }
 
-// UpdatePeers updates the unicast peers in the k0s.yaml of every controller, and turns on k0s's own load balancing on controllers that have
-// just joined. It restarts k0s on one controller after the other.
+// UpdatePeers updates the unicast peers in the k0s.yaml of every controller, and turns on k0s's own load balancing on
+// controllers that have just joined. It restarts k0s on one controller after the other.
 func UpdatePeers(title string, cp *ControlPlane) step.Step {
 	return step.Step{
 		ID:    "update-peers",
@@ -111,14 +113,16 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 	})
 }
 
-// lacksPeer reports whether keepalived on the controller is off, or doesn't know another controller. Otherwise, it only knows former ones.
-// They do no harm until k0s restarts.
+// lacksPeer reports whether keepalived on the controller is off, or doesn't know another controller. Otherwise, it only
+// knows former ones. They do no harm until k0s restarts.
 func (cp *ControlPlane) lacksPeer(m *Controller) bool {
-	return !m.Config.CPLB() || slices.ContainsFunc(cp.othersThan(m), func(address string) bool { return !m.Config.HasPeer(address) })
+	return !m.Config.CPLB() || slices.ContainsFunc(cp.othersThan(m), func(address string) bool {
+		return !m.Config.HasPeer(address)
+	})
 }
 
-// updatePeers restarts the controller that has the virtual address after the others, so that the address moves only once. Controllers that
-// have just joined come last, because all others have to know them first.
+// updatePeers restarts the controller that has the virtual address after the others, so that the address moves only
+// once. Controllers that have just joined come last, because all others have to know them first.
 func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 	members, err := cp.EtcdMembers(ctx)
 	if err != nil {
@@ -156,7 +160,8 @@ func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 	return nil
 }
 
-// releaseAddress lets another controller have the virtual address of k0s's own load balancing, because k0s is about to stop.
+// releaseAddress lets another controller have the virtual address of k0s's own load balancing, because k0s is about to
+// stop.
 func (m *Controller) releaseAddress(ctx context.Context) error {
 	if m.Config == nil || !m.Config.CPLB() {
 		return nil

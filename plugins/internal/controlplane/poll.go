@@ -137,7 +137,8 @@ func (cp *ControlPlane) inspectUnlisted(ctx context.Context, m *Controller) {
 	cp.inspectHost(ctx, m, connect)
 }
 
-// ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the first one that works.
+// ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the
+// first one that works.
 func (cp *ControlPlane) ConnectUnlisted(ctx context.Context, entry *config.HostEntry) (machine.Conn, error) {
 	ways := cp.File.Cluster.ConnectionsTo(entry.Conn.Address())
 	for i, way := range ways {

@@ -8,8 +8,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Start starts the seed, which the others join. In an existing control plane, it starts all stopped members. AwaitAPI has to
-// follow.
+// Start starts the seed, which the others join. In an existing control plane, it starts all stopped members. AwaitAPI
+// has to follow.
 func Start(title string, cp *ControlPlane) step.Step {
 	return step.Step{
 		ID:    "start-first",
@@ -51,7 +51,9 @@ func (cp *ControlPlane) start(ctx context.Context) error {
 		}
 	}
 	line.Update("starting")
-	return machine.Each(ctx, cp.stopped(), cp.Parallel, func(ctx context.Context, m *Controller) error { return m.K0s.Start(ctx) })
+	return machine.Each(ctx, cp.stopped(), cp.Parallel, func(ctx context.Context, m *Controller) error {
+		return m.K0s.Start(ctx)
+	})
 }
 
 // AwaitAPI waits until the API servers are ready that Start has started.
@@ -94,7 +96,8 @@ func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
 	})
 }
 
-// awaitReady waits until the host's API server is ready. Then it inspects the host again, because joining has changed it.
+// awaitReady waits until the host's API server is ready. Then it inspects the host again, because joining has changed
+// it.
 func (cp *ControlPlane) awaitReady(ctx context.Context, m *Controller) error {
 	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready", m.up); err != nil {
 		return m.explain(ctx, err)

@@ -11,8 +11,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// DesiredConfig returns the k0s.yaml that an existing member should have: the cluster file's, with the member's addresses. It keeps
-// additional SANs, because clients may use them.
+// DesiredConfig returns the k0s.yaml that an existing member should have: the cluster file's, with the member's
+// addresses. It keeps additional SANs, because clients may use them.
 func (cp *ControlPlane) DesiredConfig(m *Controller) config.Object {
 	object, _ := cp.WithAddresses(cp.File.Cluster.K0s.Config, m)
 	object, _ = object.ForController("", "", m.Config.SANs())
@@ -40,8 +40,8 @@ func (cp *ControlPlane) CheckUpdate(s *health.Snapshot) []error {
 	}
 	problems = slices.Concat(cp.CompareMembers(members), cp.CheckK0s(), machine.Problems(s.Objects.CheckIdle()))
 	for _, s := range cp.Unlisted {
-		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same settings: add it "+
-			"with `kubectl ha-join -f FILE %s`", s.Name, s.Address))
+		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need "+
+			"the same settings: add it with `kubectl ha-join -f FILE %s`", s.Name, s.Address))
 	}
 	for _, m := range cp.nonVoters() {
 		cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `kubectl ha-join -f FILE`")

@@ -1,4 +1,5 @@
-// Package drift compares running hosts with the cluster file. ha-status and ha-init report the differences, and ha-update removes them.
+// Package drift compares running hosts with the cluster file. ha-status and ha-init report the differences, and
+// ha-update removes them.
 package drift
 
 import (
@@ -52,9 +53,10 @@ func Changed(updates []*Update) []*Update {
 	return slices.DeleteFunc(slices.Clone(updates), func(u *Update) bool { return len(u.Changes) == 0 })
 }
 
-// Compare compares the controllers and workers that have joined the cluster with the cluster file. It changes nothing. If there's an error,
-// the result contains the other hosts.
-func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) (*Drift, error) {
+// Compare compares the controllers and workers that have joined the cluster with the cluster file. It changes nothing.
+// If there's an error, the result contains the other hosts.
+func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine,
+	parallel int) (*Drift, error) {
 	d := &Drift{}
 	for _, m := range cp.Controllers() {
 		if !m.New && m.CA == cp.MainCA() {

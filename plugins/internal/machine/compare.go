@@ -22,11 +22,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// sampleSize is how many bytes at each end of a file are compared, in addition to its size. Reading k0s and image bundles completely would
-// take seconds on each host. Both have checksums of their content at one of their ends.
+// sampleSize is how many bytes at each end of a file are compared, in addition to its size. Reading k0s and image
+// bundles completely would take seconds on each host. Both have checksums of their content at one of their ends.
 const sampleSize = 4 << 20
 
-// Samples remembers the fingerprints of local files, because many hosts get the same ones. It's safe for concurrent use.
+// Samples remembers the fingerprints of local files, because many hosts get the same ones. It's safe for concurrent
+// use.
 type Samples struct{ known sync.Map }
 
 func (s *Samples) of(path string) (string, error) {
@@ -101,7 +102,8 @@ type Copy struct {
 func (c Copy) matches(s fileState) bool {
 	return s.fingerprint != "missing" && cmp.Or(c.fingerprint, s.fingerprint) == s.fingerprint &&
 		modeOf(c.Entry, s.mode.Perm()) == s.mode.Perm() &&
-		slices.Contains([]string{"", s.user, s.uid}, c.Entry.User) && slices.Contains([]string{"", s.group, s.gid}, c.Entry.Group)
+		slices.Contains([]string{"", s.user, s.uid}, c.Entry.User) &&
+		slices.Contains([]string{"", s.group, s.gid}, c.Entry.Group)
 }
 
 // copies returns the files of an entry.
@@ -127,7 +129,8 @@ func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 	return all, err
 }
 
-// ChangedFiles returns the files whose content, mode or owner differs from the cluster file. The content of a URL isn't compared.
+// ChangedFiles returns the files whose content, mode or owner differs from the cluster file. The content of a URL isn't
+// compared.
 func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, error) {
 	var all, changed []Copy
 	for _, f := range m.Entry.Files {
@@ -159,7 +162,8 @@ func Paths(files []Copy) []string {
 // maxDiffSize is the size in bytes above which Diff doesn't show a file.
 const maxDiffSize = 64 << 10
 
-// mayBeSecret matches words in a file or its name that suggest a secret, URLs with credentials, and text that looks like a key.
+// mayBeSecret matches words in a file or its name that suggest a secret, URLs with credentials, and text that looks
+// like a key.
 var mayBeSecret = regexp.MustCompile(`(?i)secret|passw|token|credential|key|auth|//[^/\s]+@|[a-z0-9+]{32}`)
 
 // Diff returns the changes to a file's content. It only shows small text files that every user can read, before and

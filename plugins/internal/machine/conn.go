@@ -98,8 +98,8 @@ func (l limited) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	return l.Conn.ReadFile(ctx, path)
 }
 
-// LockAll locks the path on every host. If one of them can't be locked, it unlocks the others and returns an error. Callers sort the
-// hosts, so that two commands can't block each other. The timeout applies to each host.
+// LockAll locks the path on every host. If one of them can't be locked, it unlocks the others and returns an error.
+// Callers sort the hosts, so that two commands can't block each other. The timeout applies to each host.
 func LockAll[H interface {
 	Lock(ctx context.Context, path string) (unlock func() error, err error)
 }](ctx context.Context, hosts []H, path string, timeout time.Duration) (unlock func(), err error) {

@@ -28,7 +28,8 @@ type download struct {
 
 func (d download) verified() bool { return d.sums != "" || d.sha256 != "" }
 
-// withoutSecrets returns a URL for messages. It removes the user, the password and the query, which can contain a token.
+// withoutSecrets returns a URL for messages. It removes the user, the password and the query, which can contain a
+// token.
 func withoutSecrets(address string) string {
 	u, err := url.Parse(address)
 	if err != nil {
@@ -89,8 +90,8 @@ func checksumOf(sums, name string) string {
 	return ""
 }
 
-// save saves a URL to a file. The file only appears after the download is complete and its SHA-256 matches want. If want is
-// empty, it isn't checked.
+// save saves a URL to a file. The file only appears after the download is complete and its SHA-256 matches want. If
+// want is empty, it isn't checked.
 func save(ctx context.Context, web *http.Client, from, file, want string) (f File, err error) {
 	defer func() {
 		var failed *url.Error
@@ -167,8 +168,8 @@ func localPath(address string) (string, bool) {
 // downloadCommand returns a shell command that downloads a file, and runs setMode, which finds it in $part. The file
 // only appears after its checksum was verified, if there is one. If the command fails, it leaves nothing behind.
 //
-// curl and wget read URLs from standard input, because URLs can contain passwords, and ps shows arguments. BusyBox's wget can't
-// do that, so it only gets URLs without secrets.
+// curl and wget read URLs from standard input, because URLs can contain passwords, and ps shows arguments. BusyBox's
+// wget can't do that, so it only gets URLs without secrets.
 func downloadCommand(d download, to string, setMode shell.Command) shell.Command {
 	part, sums := shell.Script(`"$part"`), shell.Script(`"$part.sums"`)
 	begin := shell.Script(shell.FileFunctions+`locate_name "$1" && begin_file && umask 077`, to)

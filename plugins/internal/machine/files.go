@@ -21,9 +21,9 @@ type placement struct {
 	mode fs.FileMode
 }
 
-// placements returns the local files that an entry's source matches, like k0sctl does. The source is a file, a directory or a
-// pattern, such as certs/**/*.{crt,key}. Files keep their path relative to the directory, or relative to the part of the pattern
-// without wildcards.
+// placements returns the local files that an entry's source matches, like k0sctl does. The source is a file, a
+// directory or a pattern, such as certs/**/*.{crt,key}. Files keep their path relative to the directory, or relative to
+// the part of the pattern without wildcards.
 func placements(f *config.UploadFile) ([]placement, error) {
 	base, pattern := doublestar.SplitPattern(filepath.ToSlash(f.Source))
 	var matches []string
@@ -53,7 +53,8 @@ func placements(f *config.UploadFile) ([]placement, error) {
 	case len(list) == 0:
 		return nil, fmt.Errorf("file %q: %s doesn't exist: correct src", f.Name, f.Source)
 	case len(list) > 1 && f.Dst != "":
-		return nil, fmt.Errorf("file %q: %s matches %d files, but dst names only one: use dstDir", f.Name, f.Source, len(list))
+		return nil, fmt.Errorf("file %q: %s matches %d files, but dst names only one: use dstDir", f.Name, f.Source,
+			len(list))
 	}
 	return list, nil
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// pendingHooks exists on a host while its "after" hooks have yet to run. Hooks only run on hosts that this run sets up. If a run is
-// interrupted before the "after" hooks, the host already looks set up to the next run. Only this file then shows that the hooks still
-// have to run.
+// pendingHooks exists on a host while its "after" hooks have yet to run. Hooks only run on hosts that this run sets up.
+// If a run is interrupted before the "after" hooks, the host already looks set up to the next run. Only this file then
+// shows that the hooks still have to run.
 const pendingHooks = "/etc/k0s/kubectl-ha.hooks"
 
 // RunHooks runs the commands that the cluster file has for new hosts. The stage is "before" or "after".

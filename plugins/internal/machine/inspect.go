@@ -16,8 +16,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Inspect connects to the host and collects its state. It changes nothing. Then it calls inspectRole, which collects what depends
-// on the host's role, and can set the address that k0s already uses. If Inspect fails, the reason is in m.Problem.
+// Inspect connects to the host and collects its state. It changes nothing. Then it calls inspectRole, which collects
+// what depends on the host's role, and can set the address that k0s already uses. If Inspect fails, the reason is in
+// m.Problem.
 func (m *Machine) Inspect(ctx context.Context, connect ConnectFunc, inspectRole func(context.Context) error) {
 	err := m.inspect(ctx, connect)
 	if err == nil {
@@ -64,7 +65,8 @@ func (m *Machine) copySettings() {
 	}
 }
 
-// findBinary looks for k0s at the path from the cluster file, which needn't be in PATH. If k0s's service exists, its binary counts instead.
+// findBinary looks for k0s at the path from the cluster file, which needn't be in PATH. If k0s's service exists, its
+// binary counts instead.
 func (m *Machine) findBinary(ctx context.Context) error {
 	file := m.Entry.K0sInstallPath
 	if file == "" || file == m.Facts.K0sPath || m.Installed() {
@@ -124,9 +126,9 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 	return err
 }
 
-// ClusterAddress returns the address at which other hosts reach this one. Like k0sctl, it prefers privateAddress, privateInterface and the
-// interface with a gateway to a private network. But it keeps a private address that SSH uses: the host's other private addresses can belong
-// to networks that the others don't have, or move to another host.
+// ClusterAddress returns the address at which other hosts reach this one. Like k0sctl, it prefers privateAddress,
+// privateInterface and the interface with a gateway to a private network. But it keeps a private address that SSH uses:
+// the host's other private addresses can belong to networks that the others don't have, or move to another host.
 func ClusterAddress(h *config.HostEntry, facts *host.Facts) (netip.Addr, error) {
 	if address, err := netip.ParseAddr(h.PrivateAddress); err == nil {
 		return address.Unmap(), nil
@@ -150,7 +152,8 @@ func ClusterAddress(h *config.HostEntry, facts *host.Facts) (netip.Addr, error) 
 	case address.IsValid():
 		return address, nil
 	case h.PrivateInterface != "":
-		return address, fmt.Errorf("the interface %s has no address: correct privateInterface or set privateAddress", h.PrivateInterface)
+		return address, fmt.Errorf("the interface %s has no address: correct privateInterface or set privateAddress",
+			h.PrivateInterface)
 	}
 	if address = firstAddress(facts.Interfaces[facts.Uplink], all); address.IsValid() {
 		return address, nil
@@ -164,8 +167,8 @@ func ClusterAddress(h *config.HostEntry, facts *host.Facts) (netip.Addr, error) 
 	return address, errors.New("it has no default route that shows which address the other hosts use: set privateAddress")
 }
 
-// firstAddress returns the first acceptable address of an interface. It prefers IPv4, and addresses with a subnet: those without one are
-// often virtual.
+// firstAddress returns the first acceptable address of an interface. It prefers IPv4, and addresses with a subnet:
+// those without one are often virtual.
 func firstAddress(prefixes []netip.Prefix, accept func(netip.Addr) bool) netip.Addr {
 	for _, prefers := range []func(netip.Prefix) bool{
 		func(p netip.Prefix) bool { return p.Addr().Is4() && !p.IsSingleIP() },
@@ -181,11 +184,13 @@ func firstAddress(prefixes []netip.Prefix, accept func(netip.Addr) bool) netip.A
 	return netip.Addr{}
 }
 
-// nodeIP returns the address for the kubelet's --node-ip, or an invalid one if the kubelet finds the right address itself. k0sctl sets it if
-// the host has a private address. The kubelet uses the default route's interface.
+// nodeIP returns the address for the kubelet's --node-ip, or an invalid one if the kubelet finds the right address
+// itself. k0sctl sets it if the host has a private address. The kubelet uses the default route's interface.
 func (m *Machine) nodeIP() netip.Addr {
 	connection, _ := netip.ParseAddr(m.Entry.Conn.Address())
-	onUplink := slices.ContainsFunc(m.Facts.Interfaces[m.Facts.Uplink], func(p netip.Prefix) bool { return p.Addr().Unmap() == m.Address })
+	onUplink := slices.ContainsFunc(m.Facts.Interfaces[m.Facts.Uplink], func(p netip.Prefix) bool {
+		return p.Addr().Unmap() == m.Address
+	})
 	if m.Entry.PrivateAddress == "" && connection.Unmap() == m.Address && (m.Facts.Uplink == "" || onUplink) {
 		return netip.Addr{}
 	}

@@ -1,5 +1,5 @@
-// Package machine works on single hosts. It connects to a host and inspects it, prepares new hosts, installs k0s on them, and resets
-// it.
+// Package machine works on single hosts. It connects to a host and inspects it, prepares new hosts, installs k0s on
+// them, and resets it.
 package machine
 
 import (
@@ -34,14 +34,15 @@ type Settings struct {
 // PollInterval is the time between two checks of a condition that a step waits for.
 const PollInterval = 300 * time.Millisecond
 
-// Await waits until a condition returns nil, but no longer than s.Timeout. If the connection to a host is lost, it returns an error
-// immediately. The text completes the error "waiting until ...".
+// Await waits until a condition returns nil, but no longer than s.Timeout. If the connection to a host is lost, it
+// returns an error immediately. The text completes the error "waiting until ...".
 func (s *Settings) Await(ctx context.Context, what string, condition func(context.Context) error) error {
 	return s.AwaitEvery(ctx, PollInterval, what, condition)
 }
 
 // AwaitEvery is like Await, but with another time between two checks.
-func (s *Settings) AwaitEvery(ctx context.Context, interval time.Duration, what string, condition func(context.Context) error) error {
+func (s *Settings) AwaitEvery(ctx context.Context, interval time.Duration, what string,
+	condition func(context.Context) error) error {
 	ctx, cancel := s.WithTimeout(ctx)
 	defer cancel()
 	var lost error
@@ -94,7 +95,8 @@ type Machine struct {
 	wrongK0s      bool   // its k0s binary has the wanted version, but not the pinned checksum
 }
 
-// Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it returns the new one.
+// Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it
+// returns the new one.
 func (m *Machine) Name() string {
 	if m.rename() {
 		return strings.ToLower(m.Entry.Hostname)
@@ -105,15 +107,16 @@ func (m *Machine) Name() string {
 // NodeName returns the name that a new host's Node will have. See Node for existing ones.
 func (m *Machine) NodeName() string { return cmp.Or(m.Entry.NodeName(), m.Name()) }
 
-// Node returns the host's Node, or nil if it has none. If it has another name than expected, its machine ID and address identify it.
-// Only use it to look at the Node, because a worker can influence the result. See OwnNode.
+// Node returns the host's Node, or nil if it has none. If it has another name than expected, its machine ID and address
+// identify it. Only use it to look at the Node, because a worker can influence the result. See OwnNode.
 func (m *Machine) Node(nodes []kube.Node) *kube.Node {
 	for _, isOwn := range []func(kube.Node) bool{
 		func(n kube.Node) bool { return n.Name == m.NodeName() },
 		func(n kube.Node) bool {
-			return n.MachineID != "" && n.MachineID == m.Facts.MachineID && slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool {
-				return slices.Contains(m.Facts.Addresses, a)
-			})
+			return n.MachineID != "" && n.MachineID == m.Facts.MachineID &&
+				slices.ContainsFunc(n.Addresses, func(a netip.Addr) bool {
+					return slices.Contains(m.Facts.Addresses, a)
+				})
 		},
 	} {
 		if i := slices.IndexFunc(nodes, isOwn); i >= 0 {
@@ -186,7 +189,8 @@ func At(conn config.Connection, err error) error {
 }
 
 // Each calls a function for several hosts in parallel. Each error names its host, and doesn't stop the others.
-func Each[H interface{ At(err error) error }](ctx context.Context, hosts []H, parallel int, f func(context.Context, H) error) error {
+func Each[H interface{ At(err error) error }](ctx context.Context, hosts []H, parallel int,
+	f func(context.Context, H) error) error {
 	return host.Each(ctx, hosts, parallel, func(ctx context.Context, h H) error { return h.At(f(ctx, h)) })
 }
 
@@ -214,7 +218,8 @@ func Problems(err error) []error {
 // DialTimeout is the timeout for one connection attempt from one host to another.
 const DialTimeout = 3 * time.Second
 
-// ConnectionRefused reports whether a host answered that the port is closed. Errors from SSH have no type, so it has to search their text.
+// ConnectionRefused reports whether a host answered that the port is closed. Errors from SSH have no type, so it has to
+// search their text.
 func ConnectionRefused(err error) bool {
 	var op *net.OpError
 	return strings.Contains(strings.ToLower(err.Error()), "connection refused") ||
@@ -240,15 +245,15 @@ func Resolve(ctx context.Context, on Conn, name string) ([]netip.Addr, error) {
 	return found, nil
 }
 
-// CompletesHandshake reports whether a process at the address completes a TLS handshake. Just connecting proves nothing, because the
-// kernel accepts connections even if all processes hang.
+// CompletesHandshake reports whether a process at the address completes a TLS handshake. Just connecting proves
+// nothing, because the kernel accepts connections even if all processes hang.
 func CompletesHandshake(ctx context.Context, from Conn, to string) bool {
 	_, err := ServingCertificate(ctx, from, to)
 	return err == nil
 }
 
-// ServingCertificate connects from a host to an address, and returns the certificate that the server presents. It doesn't verify it, and
-// sends no data.
+// ServingCertificate connects from a host to an address, and returns the certificate that the server presents. It
+// doesn't verify it, and sends no data.
 func ServingCertificate(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {
 	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()

@@ -137,8 +137,8 @@ func (m *Machine) putLocal(ctx context.Context, s *Settings, f *config.UploadFil
 	return m.own(ctx, f, p.to, local.SHA256, p.mode)
 }
 
-// modeOf returns the mode for creating a file, so that other users can't read it before own has set its final mode. Special bits
-// such as setuid are only set at the end.
+// modeOf returns the mode for creating a file, so that other users can't read it before own has set its final mode.
+// Special bits such as setuid are only set at the end.
 func modeOf(f *config.UploadFile, otherwise fs.FileMode) fs.FileMode {
 	perm, err := strconv.ParseUint(f.Perm, 8, 32)
 	if err != nil {

@@ -27,9 +27,11 @@ type Release struct {
 	warning sync.Once         // about a mirror
 }
 
-// ChooseRelease chooses the k0s version for new hosts, and checks the binaries that they already have or get from this machine. The
-// version is that of the running cluster, or else the one that the cluster file wants. If running is empty, there's no cluster yet.
-func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, wants config.K0s, running string) (*Release, []error) {
+// ChooseRelease chooses the k0s version for new hosts, and checks the binaries that they already have or get from this
+// machine. The version is that of the running cluster, or else the one that the cluster file wants. If running is
+// empty, there's no cluster yet.
+func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, wants config.K0s,
+	running string) (*Release, []error) {
 	r := &Release{hosts: hosts, web: web, pinned: wants.SHA256, files: map[string]File{}}
 	var err error
 	if r.version, err = chooseVersion(ctx, web, FilterNew(hosts), wants, running); err != nil {
@@ -44,13 +46,15 @@ func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, want
 	return r, slices.Concat(problems, r.check(), r.findInstallPaths(ctx))
 }
 
-// chooseVersion returns the k0s version for new hosts. If the file has no version, it's the newest one in the file's channel. If every
-// new host already has a k0s binary or a k0sBinaryPath, it returns an empty string. The version of those binaries then counts.
-func chooseVersion(ctx context.Context, web *http.Client, fresh []*Machine, wants config.K0s, running string) (string, error) {
+// chooseVersion returns the k0s version for new hosts. If the file has no version, it's the newest one in the file's
+// channel. If every new host already has a k0s binary or a k0sBinaryPath, it returns an empty string. The version of
+// those binaries then counts.
+func chooseVersion(ctx context.Context, web *http.Client, fresh []*Machine, wants config.K0s,
+	running string) (string, error) {
 	if running != "" {
 		if wants.Version != "" && !k0s.SameVersion(wants.Version, running) {
-			return "", fmt.Errorf("the cluster runs k0s %s, but the cluster file says %s: correct spec.k0s.version, or upgrade the "+
-				"cluster with `kubectl ha-update -f FILE`", running, wants.Version)
+			return "", fmt.Errorf("the cluster runs k0s %s, but the cluster file says %s: correct spec.k0s.version, "+
+				"or upgrade the cluster with `kubectl ha-update -f FILE`", running, wants.Version)
 		}
 		v, err := k0s.ParseVersion(running) // it becomes part of a URL and of a path on this machine
 		if err != nil {
@@ -87,8 +91,8 @@ func latestVersion(ctx context.Context, web *http.Client, channel string) (strin
 			return version.String(), nil
 		}
 	}
-	return "", fmt.Errorf("finding the current version of k0s in the channel %s: %w: set spec.k0s.version, or k0sBinaryPath on the hosts",
-		channel, err)
+	return "", fmt.Errorf("finding the current version of k0s in the channel %s: %w: set spec.k0s.version, or "+
+		"k0sBinaryPath on the hosts", channel, err)
 }
 
 // origin is the source of a host's k0s binary.
@@ -147,8 +151,8 @@ func (r *Release) check() []error {
 		switch r.originOf(m) {
 		case originHost:
 			if m.Facts.K0sVersion == "" {
-				problems = append(problems, fmt.Errorf("%s: k0s isn't installed, but the cluster file sets useExistingK0s: install k0s, "+
-					"or remove that field", m.Conn.Name()))
+				problems = append(problems, fmt.Errorf("%s: k0s isn't installed, but the cluster file sets "+
+					"useExistingK0s: install k0s, or remove that field", m.Conn.Name()))
 				continue
 			}
 			installed = append(installed, m)
@@ -193,8 +197,8 @@ func (r *Release) checkVersions(hosts []*Machine) []error {
 	return problems
 }
 
-// findInstallPaths chooses where each new host gets its k0s binary: k0sInstallPath, or else the first of k0s's default paths that can be
-// written.
+// findInstallPaths chooses where each new host gets its k0s binary: k0sInstallPath, or else the first of k0s's default
+// paths that can be written.
 func (r *Release) findInstallPaths(ctx context.Context) []error {
 	hosts := r.lacking()
 	return Problems(Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
@@ -212,8 +216,8 @@ done`, paths), nil)
 			return fmt.Errorf("looking for a place for k0s: %w", err)
 		}
 		if m.installPath = strings.TrimSpace(out); m.installPath == "" {
-			return fmt.Errorf("k0s can't be installed at %s, because the file system is read-only: set k0sInstallPath to another path",
-				strings.Join(paths, " or "))
+			return fmt.Errorf("k0s can't be installed at %s, because the file system is read-only: set "+
+				"k0sInstallPath to another path", strings.Join(paths, " or "))
 		}
 		return nil
 	}))
@@ -270,7 +274,8 @@ func (r *Release) Source(m *Machine) string {
 	return text
 }
 
-// install installs k0s on all new hosts that need it. It returns an error if the new hosts don't have the same version afterwards.
+// install installs k0s on all new hosts that need it. It returns an error if the new hosts don't have the same version
+// afterwards.
 func (r *Release) install(ctx context.Context, s *Settings) error {
 	err := s.EachHost(ctx, r.lacking(), func(ctx context.Context, m *Machine) error {
 		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(m.installPath)), nil); err != nil {

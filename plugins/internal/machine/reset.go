@@ -22,10 +22,12 @@ func CleanCommand(entry *config.HostEntry) string {
 	if entry != nil && entry.KubeletRootDir != "" {
 		reset = append(reset, "--kubelet-root-dir", entry.KubeletRootDir)
 	}
-	return "k0s stop; " + shell.Join(reset) + "; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.* " + k0s.BackupDir
+	return "k0s stop; " + shell.Join(reset) + "; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.* " +
+		k0s.BackupDir
 }
 
-// Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths in keep.
+// Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths
+// in keep.
 func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Step {
 	return step.Step{
 		ID:    "reset",
@@ -49,7 +51,8 @@ func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Ste
 					return nil, err
 				}
 				if data {
-					lines = append(lines, fmt.Sprintf("%s: run k0s reset, which deletes %s", m.Conn.Name(), m.Entry.DataDirOrDefault()))
+					lines = append(lines, fmt.Sprintf("%s: run k0s reset, which deletes %s", m.Conn.Name(),
+						m.Entry.DataDirOrDefault()))
 				}
 				if len(leftovers) > 0 {
 					lines = append(lines, fmt.Sprintf("%s: remove %s", m.Conn.Name(), strings.Join(leftovers, ", ")))

@@ -23,8 +23,8 @@ func UpgradeTo(web *http.Client, hosts, controllers []*Machine, wants config.K0s
 	return r, problems
 }
 
-// Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty if k0s can stay as it
-// is.
+// Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty
+// if k0s can stay as it is.
 func (m *Machine) Upgrade(ctx context.Context, local *Samples, running string, wants config.K0s) (string, error) {
 	if err := m.compareChecksum(ctx, wants); err != nil {
 		return "", err
@@ -67,7 +67,8 @@ func (r *Release) Stage(ctx context.Context, s *Settings, m *Machine) (k0s.Versi
 		return k0s.Version{}, fmt.Errorf("the new k0s binary doesn't start: %w", err)
 	}
 	if r.version != "" && !k0s.SameVersion(text, r.version) {
-		return k0s.Version{}, fmt.Errorf("its k0s binary is %s, but spec.k0s.version is %s: correct one of them", text, r.version)
+		return k0s.Version{}, fmt.Errorf("its k0s binary is %s, but spec.k0s.version is %s: correct one of them", text,
+			r.version)
 	}
 	return k0s.ParseVersion(text)
 }
@@ -80,8 +81,8 @@ func (m *Machine) UseNewBinary(ctx context.Context) error {
 	return nil
 }
 
-// AwaitK0s waits for a condition after k0s was started. It ends early if k0s or one of its components keeps crashing. Its error contains the
-// cause from k0s's log.
+// AwaitK0s waits for a condition after k0s was started. It ends early if k0s or one of its components keeps crashing.
+// Its error contains the cause from k0s's log.
 func (s *Settings) AwaitK0s(ctx context.Context, m *Machine, what string, condition func(context.Context) error) error {
 	const interval = 2 * time.Second // reading the log is expensive
 	var crashing []string

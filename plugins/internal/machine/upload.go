@@ -62,9 +62,10 @@ func (f remoteFile) Close() error {
 	return f.PipeReader.Close()
 }
 
-// Upload copies a file to a host, and shows the progress in the line with this name. If the host already has the file, skipped is
-// true.
-func (s *Settings) Upload(ctx context.Context, conn Conn, name string, f File, to string, mode fs.FileMode) (skipped bool, err error) {
+// Upload copies a file to a host, and shows the progress in the line with this name. If the host already has the file,
+// skipped is true.
+func (s *Settings) Upload(ctx context.Context, conn Conn, name string, f File, to string,
+	mode fs.FileMode) (skipped bool, err error) {
 	content, err := f.open(ctx)
 	if err != nil {
 		return false, err

@@ -18,8 +18,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// CheckHosts returns the problems that prevent the hosts from forming a cluster: wrong addresses, duplicate hosts and names, wrong
-// clocks, ports that are in use, and missing local files.
+// CheckHosts returns the problems that prevent the hosts from forming a cluster: wrong addresses, duplicate hosts and
+// names, wrong clocks, ports that are in use, and missing local files.
 func (op *Operation) CheckHosts() []error {
 	var problems []error
 	hosts := op.Hosts()
@@ -48,8 +48,8 @@ func comparePair(a, b *machine.Machine) []error {
 			continue
 		}
 		if !sameHost(a.Facts, b.Facts) {
-			return []error{fmt.Errorf("%s and %s both have the address %s, so the other hosts can't tell them apart: set privateAddress or "+
-				"privateInterface for both", a.Conn.Name(), b.Conn.Name(), address)}
+			return []error{fmt.Errorf("%s and %s both have the address %s, so the other hosts can't tell them apart: "+
+				"set privateAddress or privateInterface for both", a.Conn.Name(), b.Conn.Name(), address)}
 		}
 		return []error{fmt.Errorf("%s and %s are the same host (both have %s): remove one entry from the cluster file",
 			a.Conn.Name(), b.Conn.Name(), address)}
@@ -60,21 +60,23 @@ func comparePair(a, b *machine.Machine) []error {
 	}
 	for _, name := range names {
 		if name[0] == name[1] {
-			return []error{fmt.Errorf("%s and %s both have the hostname %q: set different hostnames", a.Conn.Name(), b.Conn.Name(), name[0])}
+			return []error{fmt.Errorf("%s and %s both have the hostname %q: set different hostnames", a.Conn.Name(),
+				b.Conn.Name(), name[0])}
 		}
 	}
 	// k0s derives the konnectivity server's ID from the machine ID, and an agent connects only once to each ID (k0s,
 	// pkg/component/controller/konnectivity.go). If both controllers are already running, that's no reason to stop.
 	if id := a.Facts.MachineID; id != "" && id == b.Facts.MachineID && a.Entry.IsController() && b.Entry.IsController() &&
 		(a.New || b.New) {
-		return []error{fmt.Errorf("%s and %s have the same /etc/machine-id, which k0s uses to tell controllers apart: generate "+
-			"a new one on one of them (rm /etc/machine-id /var/lib/dbus/machine-id; systemd-machine-id-setup; reboot)",
-			a.Conn.Name(), b.Conn.Name())}
+		return []error{fmt.Errorf("%s and %s have the same /etc/machine-id, which k0s uses to tell controllers "+
+			"apart: generate a new one on one of them (rm /etc/machine-id /var/lib/dbus/machine-id; "+
+			"systemd-machine-id-setup; reboot)", a.Conn.Name(), b.Conn.Name())}
 	}
 	return nil
 }
 
-// sameHost reports whether the facts are about the same host. Virtual machines can have the same private address, if each has its own NAT.
+// sameHost reports whether the facts are about the same host. Virtual machines can have the same private address, if
+// each has its own NAT.
 func sameHost(a, b *host.Facts) bool {
 	return a.Hostname == b.Hostname && a.MachineID == b.MachineID &&
 		!slices.ContainsFunc(a.Addresses, func(address netip.Addr) bool { return !slices.Contains(b.Addresses, address) })
@@ -114,7 +116,9 @@ func (op *Operation) checkPorts() []error {
 		}
 	}
 	for _, h := range op.LoadBalancer.Hosts {
-		i := slices.IndexFunc(op.ControlPlane.Machines(), func(m *machine.Machine) bool { return slices.Contains(h.Facts.Addresses, m.Address) })
+		i := slices.IndexFunc(op.ControlPlane.Machines(), func(m *machine.Machine) bool {
+			return slices.Contains(h.Facts.Addresses, m.Address)
+		})
 		if i >= 0 {
 			problems = append(problems, fmt.Errorf("%s: it's both a controller (%s) and a load balancer on the same %s: use "+
 				"another host, or other ports in the LoadBalancer", h.Conn.Name(), op.ControlPlane.Controllers()[i].Conn.Name(),
@@ -156,8 +160,8 @@ func portTaken(where string, port int, process, by string) error {
 	return fmt.Errorf("%s: port %d, which %s needs, is in use by %s: stop it", where, port, by, process)
 }
 
-// CheckRoutes checks that hosts can reach each other's ports. A refused connection is fine, because it shows that no firewall
-// blocks the port.
+// CheckRoutes checks that hosts can reach each other's ports. A refused connection is fine, because it shows that no
+// firewall blocks the port.
 func (op *Operation) CheckRoutes(ctx context.Context) []error {
 	var routes []route
 	toController := func(from machine.Conn, m *controlplane.Controller, port int) {
@@ -188,7 +192,8 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 		for _, m := range machine.FilterNew(op.Hosts()) {
 			for _, port := range all {
 				if m != op.ControlPlane.Seed.Machine && (m.Entry.IsController() || port != ports.ControllerJoin) {
-					routes = append(routes, route{from: m.Conn, to: netip.AddrPortFrom(op.ControlPlane.Seed.Address, uint16(port)).String()})
+					routes = append(routes, route{from: m.Conn,
+						to: netip.AddrPortFrom(op.ControlPlane.Seed.Address, uint16(port)).String()})
 				}
 			}
 		}
@@ -199,8 +204,8 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 				toController(h.Conn, m, port)
 			}
 		}
-		// A virtual IP may only appear once HAProxy is running, so test the address only if the host already has it. firewalld's
-		// ports are opened in a later step.
+		// A virtual IP may only appear once HAProxy is running, so test the address only if the host already has it.
+		// firewalld's ports are opened in a later step.
 		if address, err := netip.ParseAddr(op.LoadBalancer.Config.Address); err == nil && !h.Facts.Firewalld &&
 			slices.Contains(h.Facts.Addresses, address.Unmap()) {
 			for _, m := range machine.FilterNew(op.Hosts()) {
@@ -214,7 +219,9 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 			}
 		}
 	}
-	return machine.Problems(host.Each(ctx, routes, 4*op.Settings.Parallel, func(ctx context.Context, r route) error { return r.check(ctx) }))
+	return machine.Problems(host.Each(ctx, routes, 4*op.Settings.Parallel, func(ctx context.Context, r route) error {
+		return r.check(ctx)
+	}))
 }
 
 // CheckRoute checks that a host can reach an address and port.
@@ -246,8 +253,9 @@ func (r route) check(ctx context.Context) error {
 		}
 	}
 	if r.guess != "" {
-		return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, or allow that in the "+
-			"firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)
+		return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, "+
+			"or allow that in the firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)
 	}
-	return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)", r.from.Name(), r.to, err)
+	return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)", r.from.Name(), r.to,
+		err)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Discover finds the control plane through the kubeconfig if there's no cluster file. Call it before Complete. With a cluster
-// file, it only connects to the API, and only if a flag selects the kubeconfig.
+// Discover finds the control plane through the kubeconfig if there's no cluster file. Call it before Complete. With a
+// cluster file, it only connects to the API, and only if a flag selects the kubeconfig.
 func (o *Options) Discover(ctx context.Context) error {
 	if o.Discovery == nil {
 		return nil
@@ -90,8 +90,8 @@ func (o *Options) VerifyDiscovered(ctx context.Context, cp *controlplane.Control
 	}
 }
 
-// copyKubeletDirs copies the kubelet directories from the running k0s if there's no cluster file. They must not come from the
-// ConfigMap, because `k0s reset` deletes them.
+// copyKubeletDirs copies the kubelet directories from the running k0s if there's no cluster file. They must not come
+// from the ConfigMap, because `k0s reset` deletes them.
 func (op *Operation) copyKubeletDirs() {
 	cp := op.ControlPlane
 	if !op.Options.Fileless() || cp.Seed == nil {
@@ -109,8 +109,8 @@ func (op *Operation) copyKubeletDirs() {
 	}
 }
 
-// copyFlags gives new hosts the same k0s flags as the seed if there's no cluster file. With different components enabled, the
-// controllers would conflict.
+// copyFlags gives new hosts the same k0s flags as the seed if there's no cluster file. With different components
+// enabled, the controllers would conflict.
 func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 	if !op.Options.Fileless() {
 		return
@@ -133,8 +133,8 @@ func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 	}
 }
 
-// checkKubeconfig returns an error if the kubeconfig belongs to a different cluster than the hosts. In different networks, hosts can
-// have the same addresses. Without a cluster file, the inspection has checked that for each host.
+// checkKubeconfig returns an error if the kubeconfig belongs to a different cluster than the hosts. In different
+// networks, hosts can have the same addresses. Without a cluster file, the inspection has checked that for each host.
 func (op *Operation) checkKubeconfig(ctx context.Context) error {
 	if op.Options.userAPI == nil || op.Options.Fileless() || !op.ControlPlane.Existed() {
 		return nil

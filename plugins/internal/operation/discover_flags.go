@@ -47,7 +47,8 @@ func (f *DiscoveryFlags) AddFlags(flags *pflag.FlagSet) {
 	f.defined = pflag.NewFlagSet("", pflag.ContinueOnError)
 	f.defined.StringVar(&f.SSHUser, "ssh-user", "", "SSH user for hosts that aren't in the cluster file")
 	f.defined.StringVar(&f.SSHKey, "ssh-key", "", "SSH private key file for hosts that aren't in the cluster file")
-	f.defined.IntVar(&f.SSHPort, "ssh-port", 0, "SSH port of hosts that aren't in the cluster file (default: from ssh_config, or 22)")
+	f.defined.IntVar(&f.SSHPort, "ssh-port", 0, "SSH port of hosts that aren't in the cluster file (default: from "+
+		"ssh_config, or 22)")
 	f.defined.StringVar(&f.SSHConfig, "ssh-config", "",
 		"SSH configuration file to use instead of ~/.ssh/config and /etc/ssh/ssh_config")
 	f.defined.StringVar(&f.DataDir, "data-dir", f.DataDir,
@@ -83,8 +84,8 @@ func (f *DiscoveryFlags) Validate() error {
 	return nil
 }
 
-// NamesKubeconfig reports whether a flag selects the kubeconfig, or something in it. If none does, commands with a cluster
-// file get a kubeconfig from one of its hosts, because the user's current context may be another cluster.
+// NamesKubeconfig reports whether a flag selects the kubeconfig, or something in it. If none does, commands with a
+// cluster file get a kubeconfig from one of its hosts, because the user's current context may be another cluster.
 func (f *DiscoveryFlags) NamesKubeconfig() bool {
 	return *f.Kube.KubeConfig != "" || *f.Kube.Context != "" || *f.Kube.ClusterName != "" || *f.Kube.AuthInfoName != ""
 }
@@ -98,8 +99,9 @@ func (f *DiscoveryFlags) RESTConfig() (*rest.Config, error) {
 	return config, nil
 }
 
-// Redirect returns the command that makes the kubeconfig use another server. If the kubeconfig is for another cluster, or if its server isn't
-// one of the hosts that are gone, it returns an empty string. ca is the fingerprint of the cluster's CA.
+// Redirect returns the command that makes the kubeconfig use another server. If the kubeconfig is for another cluster,
+// or if its server isn't one of the hosts that are gone, it returns an empty string. ca is the fingerprint of the
+// cluster's CA.
 func (f *DiscoveryFlags) Redirect(ca string, gone func(host string) bool, server string) string {
 	config, err := f.RESTConfig()
 	if err != nil || rest.LoadTLSFiles(config) != nil {
@@ -114,7 +116,8 @@ func (f *DiscoveryFlags) Redirect(ca string, gone func(host string) bool, server
 	if err != nil || current == nil {
 		return ""
 	}
-	command := "kubectl config set-cluster " + shell.Word(cmp.Or(*f.Kube.ClusterName, current.Cluster)) + " --server=" + server
+	command := "kubectl config set-cluster " + shell.Word(cmp.Or(*f.Kube.ClusterName, current.Cluster)) + " --server=" +
+		server
 	if *f.Kube.KubeConfig != "" {
 		command += " --kubeconfig " + shell.Word(*f.Kube.KubeConfig)
 	}
@@ -135,8 +138,8 @@ func (f *DiscoveryFlags) Connection(address string) config.Connection {
 	return config.Connection{SSH: &config.SSH{Address: address, User: f.SSHUser, Port: f.SSHPort, KeyPath: f.SSHKey}}
 }
 
-// Override applies the flags to a connection from the ConfigMap kubectl-ha. Another user may have written the ConfigMap, so
-// it drops the paths of keys that don't exist on this machine. ssh_config then selects the key.
+// Override applies the flags to a connection from the ConfigMap kubectl-ha. Another user may have written the
+// ConfigMap, so it drops the paths of keys that don't exist on this machine. ssh_config then selects the key.
 func (f *DiscoveryFlags) Override(c config.Connection) config.Connection {
 	switch {
 	case c.SSH != nil:

@@ -15,9 +15,10 @@ import (
 var errNoLoadBalancer = errors.New("no HAProxy host specified: pass -f FILE or --lb HOST")
 
 // Text generates a cluster file from what the API knows. The EtcdMember objects say which controllers there are. The
-// ConfigMap kubectl-ha says how to reach them, and where HAProxy is. If balancersNamed is set, the user has specified the
-// load balancer's hosts, so Text leaves out those from the ConfigMap. server is the URL in the kubeconfig.
-func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server string, balancersNamed bool) ([]byte, error) {
+// ConfigMap kubectl-ha says how to reach them, and where HAProxy is. If balancersNamed is set, the user has specified
+// the load balancer's hosts, so Text leaves out those from the ConfigMap. server is the URL in the kubeconfig.
+func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server string,
+	balancersNamed bool) ([]byte, error) {
 	note, err := api.Note(ctx)
 	if err != nil {
 		return nil, err
@@ -51,8 +52,8 @@ type knowledge struct {
 	server  string // URL in the kubeconfig
 }
 
-// file combines the sources. EtcdMember objects decide which hosts are controllers. The ConfigMap only says how to reach
-// them.
+// file combines the sources. EtcdMember objects decide which hosts are controllers. The ConfigMap only says how to
+// reach them.
 func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalancer) {
 	cluster, lb := &config.Cluster{}, (*config.LoadBalancer)(nil)
 	var saved []*config.HostEntry
@@ -83,8 +84,8 @@ func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalance
 	return cluster, lb
 }
 
-// controllers returns the addresses of the controllers, sorted by name. It includes a controller that has left etcd if the
-// ConfigMap still lists it. In this case, ha-eject was interrupted, and has to run again.
+// controllers returns the addresses of the controllers, sorted by name. It includes a controller that has left etcd if
+// the ConfigMap still lists it. In this case, ha-eject was interrupted, and has to run again.
 func (k knowledge) controllers(saved []*config.HostEntry) []netip.Addr {
 	var addresses []netip.Addr
 	add := func(address netip.Addr) {
@@ -110,12 +111,13 @@ func (f *DiscoveryFlags) host(conn config.Connection, privateAddress string) *co
 	return h
 }
 
-// loadBalancer assumes that the kubeconfig's server is the load balancer. It returns nil if the server is a controller or
-// this machine.
+// loadBalancer assumes that the kubeconfig's server is the load balancer. It returns nil if the server is a controller
+// or this machine.
 func (k knowledge) loadBalancer(controllers []netip.Addr) *config.LoadBalancer {
 	host, _ := kube.ServerHost(k.server)
 	address, err := netip.ParseAddr(host)
-	if host == "" || host == "localhost" || err == nil && (address.IsLoopback() || slices.Contains(controllers, address.Unmap())) {
+	if host == "" || host == "localhost" || err == nil &&
+		(address.IsLoopback() || slices.Contains(controllers, address.Unmap())) {
 		return nil
 	}
 	return config.NewLoadBalancer(host)

@@ -22,15 +22,17 @@ func NewDrainFlags() DrainFlags {
 
 // AddDrainFlags adds the flags to a command.
 func (o *DrainFlags) AddDrainFlags(flags *pflag.FlagSet) {
-	flags.BoolVar(&o.Drain.Force, "force", false, "continue even if there are pods that no Deployment, StatefulSet or similar would recreate")
+	flags.BoolVar(&o.Drain.Force, "force", false, "continue even if there are pods that no Deployment, StatefulSet "+
+		"or similar would recreate")
 	flags.BoolVar(&o.SkipDrain, "skip-drain", false, "don't drain the Node")
 	flags.IntVar(&o.Drain.GracePeriod, "grace-period", o.Drain.GracePeriod,
 		"seconds that each pod gets to terminate; if negative, the pod's own setting applies")
-	flags.BoolVar(&o.Drain.IgnoreDaemonSets, "ignore-daemonsets", o.Drain.IgnoreDaemonSets, "ignore pods that DaemonSets manage")
-	flags.BoolVar(&o.Drain.DeleteEmptyDirData, "delete-emptydir-data", false, "continue even if there are pods using emptyDir "+
-		"volumes, whose data is deleted")
-	flags.BoolVar(&o.Drain.DisableEviction, "disable-eviction", false, "delete pods instead of evicting them, which bypasses "+
-		"PodDisruptionBudgets")
+	flags.BoolVar(&o.Drain.IgnoreDaemonSets, "ignore-daemonsets", o.Drain.IgnoreDaemonSets,
+		"ignore pods that DaemonSets manage")
+	flags.BoolVar(&o.Drain.DeleteEmptyDirData, "delete-emptydir-data", false,
+		"continue even if there are pods using emptyDir volumes, whose data is deleted")
+	flags.BoolVar(&o.Drain.DisableEviction, "disable-eviction", false,
+		"delete pods instead of evicting them, which bypasses PodDisruptionBudgets")
 	flags.StringVar(&o.Drain.PodSelector, "pod-selector", "", "drain only pods with these labels, as KEY=VALUE,...")
 	flags.IntVar(&o.Drain.SkipWait, "skip-wait-for-delete-timeout", 0,
 		"if greater than 0, don't wait for pods whose deletion began more than this many seconds ago")

@@ -16,7 +16,8 @@ import (
 
 // Growth specifies which controllers join a running control plane.
 type Growth struct {
-	// Wanted are the hosts that the user specified. If it's empty, all controllers in the file join that aren't members yet.
+	// Wanted are the hosts that the user specified. If it's empty, all controllers in the file join that aren't members
+	// yet.
 	Wanted []*config.HostEntry
 	// Unwritten are the wanted hosts that aren't in the file yet.
 	Unwritten []*config.HostEntry
@@ -30,8 +31,9 @@ type Entries struct {
 	kept    bool   // don't change the file
 }
 
-// AddHosts finds the hosts [USER@]HOST[:PORT] in the cluster file, which Complete must have read. It adds missing ones to o.Cluster.
-// The file itself only changes when the step from Entries.Add runs. If a host is in the file as a worker, AddHosts returns an error.
+// AddHosts finds the hosts [USER@]HOST[:PORT] in the cluster file, which Complete must have read. It adds missing ones
+// to o.Cluster. The file itself only changes when the step from Entries.Add runs. If a host is in the file as a worker,
+// AddHosts returns an error.
 func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries, error) {
 	e := Entries{role: role, path: o.File}
 	for _, target := range targets {
@@ -65,8 +67,8 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 	return g, e, nil
 }
 
-// readWith sets o.Cluster to the cluster file with the new entries. Without a cluster file, it uses the one that Discover
-// generated.
+// readWith sets o.Cluster to the cluster file with the new entries. Without a cluster file, it uses the one that
+// Discover generated.
 func (o *Options) readWith(e Entries) error {
 	if len(e.targets) == 0 {
 		return nil

@@ -10,8 +10,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 )
 
-// FormerBalancers returns the load balancers that are in the ConfigMap kubectl-ha, but no longer in the cluster file. It connects to them
-// at the first call.
+// FormerBalancers returns the load balancers that are in the ConfigMap kubectl-ha, but no longer in the cluster file.
+// It connects to them at the first call.
 func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBalancer, error) {
 	if op.former != nil {
 		return op.former, nil
@@ -28,7 +28,8 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 			return nil, err
 		}
 		// An invalid ConfigMap is replaced later.
-		if before, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text)); err == nil && before.LoadBalancer != nil {
+		if before, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text)); err == nil &&
+			before.LoadBalancer != nil {
 			file.Hosts = slices.DeleteFunc(before.LoadBalancer.Hosts, func(h *config.HAProxyEntry) bool {
 				return op.LoadBalancer.Config.HasHost(h.Address())
 			})

@@ -17,13 +17,15 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Check is a condition of a healthy cluster. Run returns a text for the progress output, or an error that says what's unhealthy.
+// Check is a condition of a healthy cluster. Run returns a text for the progress output, or an error that says what's
+// unhealthy.
 type Check struct {
 	Name string
 	Run  func(ctx context.Context) (string, error)
 }
 
-// Verify waits until all checks pass. It runs them in parallel, and repeats each one until it passes or s.Timeout is over.
+// Verify waits until all checks pass. It runs them in parallel, and repeats each one until it passes or s.Timeout is
+// over.
 func Verify(id, title string, s *machine.Settings, checks ...Check) step.Step {
 	return step.Step{ID: id, Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
 		group, ctx := errgroup.WithContext(ctx)
@@ -49,10 +51,11 @@ func (c Check) await(ctx context.Context, s *machine.Settings) error {
 	return err
 }
 
-// Health returns the checks of a cluster in which all controllers have joined: its members, its Nodes, the API at the load balancer, and
-// HAProxy's servers.
+// Health returns the checks of a cluster in which all controllers have joined: its members, its Nodes, the API at the
+// load balancer, and HAProxy's servers.
 func (op *Operation) Health() []Check {
-	checks := []Check{{"etcd", op.checkMembers}, {"nodes", op.checkNodes}, {"load balancer", op.CheckAPI}, op.CheckServers(op.ControlPlane.AllServers)}
+	checks := []Check{{"etcd", op.checkMembers}, {"nodes", op.checkNodes}, {"load balancer", op.CheckAPI},
+		op.CheckServers(op.ControlPlane.AllServers)}
 	if op.LoadBalancer.VirtualAddress().IsValid() {
 		checks = append(checks, Check{"virtual address", op.checkAddress})
 	}

@@ -54,9 +54,11 @@ func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
 	fmt.Fprintf(out, "To check the members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
 
-// CheckJoin returns all reasons why controllers can't join a running control plane. It changes nothing. Afterwards, controllers in the
-// file that are neither members nor wanted are no longer part of the operation. The members in leaving are removed before the join.
-func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Growth, leaving ...etcd.Member) (Join, []error) {
+// CheckJoin returns all reasons why controllers can't join a running control plane. It changes nothing. Afterwards,
+// controllers in the file that are neither members nor wanted are no longer part of the operation. The members in
+// leaving are removed before the join.
+func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Growth,
+	leaving ...etcd.Member) (Join, []error) {
 	var j Join
 	members = slices.DeleteFunc(slices.Clone(members), func(m etcd.Member) bool { return m.In(leaving) })
 	cp, lb := op.ControlPlane, op.LoadBalancer
@@ -81,9 +83,9 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 	return j, append(problems, op.CheckRoutes(ctx)...)
 }
 
-// JoinSteps returns the steps of ha-join in the order in which they run. The load balancer only sends traffic to a controller once it's an
-// etcd voter and its API server is ready. The entries are added to the cluster file. The servers in replaced keep receiving traffic,
-// although they're no longer part of the operation.
+// JoinSteps returns the steps of ha-join in the order in which they run. The load balancer only sends traffic to a
+// controller once it's an etcd voter and its API server is ready. The entries are added to the cluster file. The
+// servers in replaced keep receiving traffic, although they're no longer part of the operation.
 func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.BackendServer) []step.Step {
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	before, after := loadbalancer.With(cp.MemberServers, replaced...), loadbalancer.With(cp.AllServers, replaced...)

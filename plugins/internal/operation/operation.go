@@ -1,4 +1,5 @@
-// Package operation runs a command that changes a control plane: it connects to the hosts, locks them, and runs the steps.
+// Package operation runs a command that changes a control plane: it connects to the hosts, locks them, and runs the
+// steps.
 package operation
 
 import (
@@ -144,8 +145,9 @@ func (op *Operation) Problems() []error {
 	return slices.Concat(op.ControlPlane.Problems(), machine.InspectionProblems(op.Workers), op.LoadBalancer.Problems())
 }
 
-// Preflight returns an error that lists the problems, or nil if there are none. If another command is changing the control plane, it reports
-// only that. The other command's unfinished work looks like problems, and their fixes would harm it.
+// Preflight returns an error that lists the problems, or nil if there are none. If another command is changing the
+// control plane, it reports only that. The other command's unfinished work looks like problems, and their fixes would
+// harm it.
 func (op *Operation) Preflight(ctx context.Context, problems []error) error {
 	if ctx.Err() != nil { // then the checks have failed, too
 		return ctx.Err()
@@ -161,7 +163,8 @@ func (op *Operation) Preflight(ctx context.Context, problems []error) error {
 // leaseTimeout limits requests for the Lease that a command can do without. The API may not respond.
 const leaseTimeout = 2 * time.Second
 
-// checkUndisturbed returns an error if another command is running, or has ended since this one began. If it can't tell, it returns nil.
+// checkUndisturbed returns an error if another command is running, or has ended since this one began. If it can't tell,
+// it returns nil.
 func (op *Operation) checkUndisturbed(ctx context.Context) error {
 	unlock, err := op.ControlPlane.Lock(ctx)
 	if _, locked := errors.AsType[*host.LockedError](err); locked {
@@ -182,7 +185,8 @@ func (op *Operation) checkUndisturbed(ctx context.Context) error {
 	return nil
 }
 
-// IfComplete returns the function that lists HAProxy's servers, or nil if hosts are unreachable. Without them, the list would be wrong.
+// IfComplete returns the function that lists HAProxy's servers, or nil if hosts are unreachable. Without them, the list
+// would be wrong.
 func (op *Operation) IfComplete(servers loadbalancer.Servers) loadbalancer.Servers {
 	if len(op.Problems()) > 0 {
 		return nil
@@ -190,8 +194,8 @@ func (op *Operation) IfComplete(servers loadbalancer.Servers) loadbalancer.Serve
 	return servers
 }
 
-// Run warns about problems of the syncer, asks for confirmation, locks the control plane, and runs the steps. Then it prints the
-// summary. The function confirm can be nil. With --dry-run, Run only prints the steps.
+// Run warns about problems of the syncer, asks for confirmation, locks the control plane, and runs the steps. Then it
+// prints the summary. The function confirm can be nil. With --dry-run, Run only prints the steps.
 func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(context.Context, *cli.Confirmer) error,
 	summary func(out io.Writer, result step.Result)) error {
 	o, reporter := op.Options, op.Settings.Report
@@ -258,7 +262,8 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 	return err
 }
 
-// record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors don't matter.
+// record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors
+// don't matter.
 func (op *Operation) record(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()
@@ -267,8 +272,8 @@ func (op *Operation) record(ctx context.Context) {
 	}
 }
 
-// RunReadOnly runs steps that change nothing on the hosts. It needs no lock, so it also works without a quorum, and while another command
-// runs. With --dry-run, it only prints the steps.
+// RunReadOnly runs steps that change nothing on the hosts. It needs no lock, so it also works without a quorum, and
+// while another command runs. With --dry-run, it only prints the steps.
 func (op *Operation) RunReadOnly(ctx context.Context, steps []step.Step, summary func(step.Result)) error {
 	if op.Options.DryRun == "client" {
 		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
@@ -302,9 +307,9 @@ func (op *Operation) Close() {
 }
 
 // lock keeps other commands and the syncer from changing the control plane. Other commands respect a lock file on the
-// controllers, which also works without a running control plane, and a Lease in a running cluster. The syncer respects the Lease,
-// too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The returned context ends
-// if the Lease is lost.
+// controllers, which also works without a running control plane, and a Lease in a running cluster. The syncer respects
+// the Lease, too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The
+// returned context ends if the Lease is lost.
 func (op *Operation) lock(ctx context.Context, lockLease locker) (locked context.Context, unlock func(), err error) {
 	var balancers []machine.Conn
 	for _, h := range op.LoadBalancer.Working() {
@@ -357,8 +362,8 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 	return locked, release, err
 }
 
-// ReleaseLeftoverLease is for commands that have nothing to do. If an earlier run was killed after its last change, its Lease would block
-// the syncer and other users until it expires.
+// ReleaseLeftoverLease is for commands that have nothing to do. If an earlier run was killed after its last change, its
+// Lease would block the syncer and other users until it expires.
 func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
 	k, err := op.ControlPlane.API(ctx)
 	if err != nil || op.Options.DryRun == "client" || op.Snapshot.Objects.Interrupted == "" {
@@ -372,8 +377,8 @@ func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
 	}
 }
 
-// balancerTimeout limits how long to wait for a load balancer's lock. A change by the syncer can include a reload and waiting for
-// a health check.
+// balancerTimeout limits how long to wait for a load balancer's lock. A change by the syncer can include a reload and
+// waiting for a health check.
 const balancerTimeout = time.Minute
 
 // lockBalancers keeps the syncer from changing HAProxy, and waits until a change that it has started is complete.

@@ -51,7 +51,8 @@ type Options struct {
 	Discovery *DiscoveryFlags
 
 	Cluster *config.File // set by Complete
-	// Ignored is the load balancer that Complete leaves out for ControllersOnly. Its address is empty if the file has none.
+	// Ignored is the load balancer that Complete leaves out for ControllersOnly. Its address is empty if the file has
+	// none.
 	Ignored *config.LoadBalancer
 
 	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
@@ -67,7 +68,8 @@ func NewOptions(streams genericiooptions.IOStreams) Options {
 	}
 }
 
-// UserAPI returns the API of the cluster in the user's kubeconfig, after Discover. It's nil if only the cluster file selects the cluster.
+// UserAPI returns the API of the cluster in the user's kubeconfig, after Discover. It's nil if only the cluster file
+// selects the cluster.
 func (o *Options) UserAPI() *kube.Cluster { return o.userAPI }
 
 // Fileless reports whether there's no cluster file, so that the hosts were found through the kubeconfig.
@@ -90,8 +92,8 @@ func (o *Options) AddFlags(flags *pflag.FlagSet) {
 	cli.AddDryRun(flags, &o.DryRun)
 	flags.Var(&o.Progress, "progress", "progress output: auto, tty, plain or json")
 	flags.IntVar(&o.Parallel, "parallel", o.Parallel, "number of hosts to work on at the same time")
-	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for each condition, such as a controller becoming "+
-		"ready")
+	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for each condition, such as a controller "+
+		"becoming ready")
 }
 
 // AddDiscovery adds the flags of commands that can find the hosts through the kubeconfig.
@@ -123,7 +125,8 @@ func (o *Options) WithClusterFlags(command string) string {
 // AddK0sBinary adds the flag --k0s-binary, for commands that add hosts.
 func (o *Options) AddK0sBinary(flags *pflag.FlagSet) {
 	flags.StringVar(&o.K0sBinary, "k0s-binary", "",
-		"local k0s binary to install on new hosts, if you don't use a cluster file (default: a copy from a running controller)")
+		"local k0s binary to install on new hosts, if you don't use a cluster file (default: a copy from a running "+
+			"controller)")
 }
 
 // Complete reads the cluster file, or the one that Discover generated.

@@ -8,8 +8,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// Outcome describes how many controllers the control plane has, and how many failures it tolerates. The members in down are among the
-// voters. If it tolerates none, the text ends with the command that adds a controller.
+// Outcome describes how many controllers the control plane has, and how many failures it tolerates. The members in down
+// are among the voters. If it tolerates none, the text ends with the command that adds a controller.
 func (op *Operation) Outcome(voters int, down ...etcd.Member) string {
 	text := fmt.Sprintf("The control plane at %s has %s", op.LoadBalancer.Config.Address, DescribeStrength(voters, down))
 	switch {
@@ -22,7 +22,8 @@ func (op *Operation) Outcome(voters int, down ...etcd.Member) string {
 	return text + "."
 }
 
-// DescribeStrength describes the number of voters and how many failures they tolerate. The members in down are among the voters.
+// DescribeStrength describes the number of voters and how many failures they tolerate. The members in down are among
+// the voters.
 func DescribeStrength(voters int, down []etcd.Member) string {
 	text := cli.Count(voters, "controller")
 	if n := (etcd.Strength{Voters: voters, Healthy: voters - len(down)}).MayFail(); n > 0 {

@@ -11,7 +11,8 @@ import (
 )
 
 // printPlan prints the steps that the command would run, as a tree. Below each step is what it does on each host.
-func printPlan(ctx context.Context, out io.Writer, getenv func(string) string, command string, steps []step.Step) error {
+func printPlan(ctx context.Context, out io.Writer, getenv func(string) string, command string,
+	steps []step.Step) error {
 	planned, err := step.Plan(ctx, steps)
 	if err != nil {
 		return err

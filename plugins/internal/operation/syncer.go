@@ -13,11 +13,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// If the cluster has the syncer, commands show the problems that it reports. At the end, they wait until it manages HAProxy
-// again. If any of this fails, it's only a warning.
+// If the cluster has the syncer, commands show the problems that it reports. At the end, they wait until it manages
+// HAProxy again. If any of this fails, it's only a warning.
 
-// syncerTimeout is how long a command waits for the syncer. objectsTimeout is how long it waits for the EtcdMembers of new
-// controllers.
+// syncerTimeout is how long a command waits for the syncer. objectsTimeout is how long it waits for the EtcdMembers of
+// new controllers.
 const (
 	syncerTimeout  = 5 * time.Second
 	objectsTimeout = 15 * time.Second
@@ -52,8 +52,8 @@ func (op *Operation) warnOfSyncerProblems(statuses []kube.SyncerStatus) {
 	}
 }
 
-// awaitObjects waits until every controller that has joined etcd has an EtcdMember. The syncer finds controllers by these objects, and would
-// remove all others from HAProxy.
+// awaitObjects waits until every controller that has joined etcd has an EtcdMember. The syncer finds controllers by
+// these objects, and would remove all others from HAProxy.
 func (op *Operation) awaitObjects(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, objectsTimeout)
 	defer cancel()
@@ -73,14 +73,17 @@ func (op *Operation) awaitObjects(ctx context.Context) {
 		var errs []error
 		for _, m := range op.ControlPlane.Controllers() {
 			_, joined := etcd.ByAddress(members, m.Address)
-			if joined && !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool { return o.PeerAddress.Unmap() == m.Address }) {
+			if joined && !slices.ContainsFunc(objects, func(o kube.EtcdMember) bool {
+				return o.PeerAddress.Unmap() == m.Address
+			}) {
 				errs = append(errs, fmt.Errorf("%s has no EtcdMember yet", m.Name()))
 			}
 		}
 		return errors.Join(errs...)
 	})
 	if err != nil {
-		op.Settings.Report.Warn(fmt.Sprintf("the syncer may remove controllers from HAProxy until they have an EtcdMember: %v", err))
+		op.Settings.Report.Warn(fmt.Sprintf("the syncer may remove controllers from HAProxy until they have an "+
+			"EtcdMember: %v", err))
 	}
 }
 
@@ -105,7 +108,8 @@ func (op *Operation) awaitSyncer(ctx context.Context) {
 		return nil
 	})
 	if err != nil {
-		op.Settings.Report.Warn(fmt.Sprintf("the syncer hasn't resumed yet: %v: see `kubectl -n %s get pods`", err, kube.SyncerNamespace))
+		op.Settings.Report.Warn(fmt.Sprintf("the syncer hasn't resumed yet: %v: see `kubectl -n %s get pods`", err,
+			kube.SyncerNamespace))
 	}
 	op.warnOfSyncerProblems(statuses)
 }

@@ -20,8 +20,8 @@ import (
 
 // In a large cluster, a worker is often down. That mustn't keep a command from working on all other hosts.
 
-// TolerateWorkers lets the run continue although known workers are unreachable, or their Nodes aren't ready. A new worker has to be
-// reachable, because its address may be wrong.
+// TolerateWorkers lets the run continue although known workers are unreachable, or their Nodes aren't ready. A new
+// worker has to be reachable, because its address may be wrong.
 func (op *Operation) TolerateWorkers() {
 	if !op.ControlPlane.Existed() {
 		return
@@ -35,7 +35,8 @@ func (op *Operation) TolerateWorkers() {
 			continue
 		}
 		m.Problem = fmt.Errorf("%w: no Node has the address of this worker, so it seems to be new: "+
-			"bring it up, or remove it from the cluster file. If it's already in the cluster, set privateAddress to its Node's address",
+			"bring it up, or remove it from the cluster file. If it's already in the cluster, set privateAddress to "+
+			"its Node's address",
 			m.Problem)
 	}
 	for _, m := range machine.Working(op.Workers) {
@@ -58,7 +59,8 @@ func hasNode(m *machine.Machine, nodes []kube.Node) bool {
 	return slices.ContainsFunc(nodes, func(n kube.Node) bool { return machine.IsNodeOf(n, m.Entry) })
 }
 
-// restartTimeout limits how long to wait for the Node of a known worker, which is usually ready seconds after a restart.
+// restartTimeout limits how long to wait for the Node of a known worker, which is usually ready seconds after a
+// restart.
 const restartTimeout = time.Minute
 
 // AwaitWorkers waits until the Nodes of all workers are ready, except those that weren't before the run.
@@ -132,8 +134,8 @@ func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 		}
 	}
 	if needsNetwork {
-		list = append(list, "the Nodes aren't ready yet, because they have no network plugin\nIf nothing installs one automatically, install "+
-			"it now, for example Cilium.")
+		list = append(list, "the Nodes aren't ready yet, because they have no network plugin\nIf nothing installs "+
+			"one automatically, install it now, for example Cilium.")
 	}
 	return list
 }
@@ -141,8 +143,8 @@ func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 // wasDown reports whether k0s wasn't running on a known worker before the run.
 func wasDown(m *machine.Machine) bool { return m.Inspected && !m.New && !m.Active() }
 
-// failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because scripts should
-// only stop if something went wrong.
+// failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because
+// scripts should only stop if something went wrong.
 func (op *Operation) failures() error {
 	var lines []string
 	for _, m := range op.Workers {
@@ -176,11 +178,12 @@ func CheckWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []e
 	var problems []error
 	for _, m := range machine.Working(workers) {
 		if m.Facts.Services[k0s.ControllerService] == "active" {
-			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or correct the host's role")))
+			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or "+
+				"correct the host's role")))
 		}
 		if !m.New && (!cp.Existed() || m.CA != "" && m.CA != cp.CA()) {
-			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): run `k0s stop` and `k0s reset` on it",
-				m.APIServer)))
+			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): run `k0s stop` and "+
+				"`k0s reset` on it", m.APIServer)))
 		}
 	}
 	return problems

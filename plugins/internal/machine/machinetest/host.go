@@ -27,8 +27,8 @@ type Conn struct {
 	name string
 	// State is the result of Facts.
 	State host.Facts
-	// Answer returns a command's output. If it's nil or returns nothing, the command is only logged. Commands that look for files
-	// use the field Files instead.
+	// Answer returns a command's output. If it's nil or returns nothing, the command is only logged. Commands that look
+	// for files use the field Files instead.
 	Answer func(command string) (string, error)
 	// Dial opens connections from the host. If it's nil, all connections are refused.
 	Dial func(network, address string) (net.Conn, error)
@@ -187,7 +187,8 @@ func (h *Conn) Stream(ctx context.Context, command shell.Command, stdin io.Reade
 }
 
 // Upload writes a file.
-func (h *Conn) Upload(_ context.Context, src io.Reader, size int64, _, path string, mode fs.FileMode, _ func(int64)) (bool, error) {
+func (h *Conn) Upload(_ context.Context, src io.Reader, size int64, _, path string, mode fs.FileMode,
+	_ func(int64)) (bool, error) {
 	data, err := io.ReadAll(io.LimitReader(src, size))
 	if err == nil {
 		err = h.Log("upload %s", path)

@@ -150,7 +150,8 @@ func (w *World) Stop(address string) {
 func (w *World) JoinWorker(address, server, ca string) {
 	h := w.Hosts[address]
 	h.State.Services[k0s.WorkerService] = "active"
-	h.Files["/var/lib/k0s/kubelet.conf"] = "apiVersion: v1\nkind: Config\nclusters:\n- cluster:\n    certificate-authority-data: " +
+	h.Files["/var/lib/k0s/kubelet.conf"] = "apiVersion: v1\nkind: Config\nclusters:\n- cluster:\n    " +
+		"certificate-authority-data: " +
 		base64.StdEncoding.EncodeToString([]byte(ca)) + "\n    server: " + server + "\n  name: default-cluster\n" +
 		"contexts:\n- context:\n    cluster: default-cluster\n    user: default-auth\n  name: default-context\n" +
 		"current-context: default-context\nusers:\n- name: default-auth\n  user: {}\n"
@@ -162,7 +163,8 @@ const (
 	OtherCA = "-----BEGIN CERTIFICATE-----\nBBBB\n-----END CERTIFICATE-----\n"
 )
 
-// ExpectProblems checks that there's one problem for each wanted text, in the same order, and that it contains the text.
+// ExpectProblems checks that there's one problem for each wanted text, in the same order, and that it contains the
+// text.
 func ExpectProblems(t *testing.T, problems []error, want ...string) {
 	t.Helper()
 	texts := make([]string, len(problems))

@@ -127,7 +127,7 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 		if a.Upgrade == "" || !a.node.Ready || len(a.Service.Args) == 0 || flags.SkipDrain {
 			drain.Title, drain.Run = "", func(context.Context) error { return nil }
 		}
-		restart.Prepare = []step.Step{drain}
+		restart.Pause = drain
 	}
 	err := a.run(ctx, restart)
 	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either

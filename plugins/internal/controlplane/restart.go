@@ -25,7 +25,7 @@ const (
 func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine.Restart {
 	r := cp.RestartBroken(m, change)
 	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, readyTimeout, (*Controller).Ready) }
-	r.Pause = pause
+	r.Pause = step.Step{Title: "draining its traffic", Run: pause.Run, Undo: pause.Undo}
 	r.HandOver = func(ctx context.Context) error {
 		successor, err := cp.moveLeader(ctx, m)
 		if err == nil && successor != nil && cp.Seed == m {

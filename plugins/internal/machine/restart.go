@@ -23,7 +23,7 @@ type Restart struct {
 	Check func(context.Context) error
 	// Prepare runs first. Its Undo functions run last, also after a success, but only if the host works again.
 	Prepare []step.Step
-	// Pause keeps clients away from the host. Its Undo always runs, because health checks notice a broken host.
+	// Pause keeps clients or pods away from the host. Its Undo always runs, because health checks notice a broken host.
 	Pause step.Step
 	// HandOver gives the host's duties to other hosts.
 	HandOver func(context.Context) error
@@ -57,7 +57,7 @@ func (r *Restart) steps(run context.Context) []step.Step {
 	check := step.Step{Title: "checking the other hosts", Run: r.Check}
 	prepare, finish := r.preparations(run)
 	all := slices.Concat([]step.Step{check}, prepare, []step.Step{
-		{Title: "draining its traffic", Run: r.Pause.Run, Undo: r.Pause.Undo},
+		r.Pause,
 		{Run: r.HandOver},
 		{Run: r.reach(written), Undo: func(context.Context) error { return r.goBack(run) }},
 		{Title: "changing its settings", Run: r.Change.Run},

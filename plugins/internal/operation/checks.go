@@ -179,9 +179,10 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 			}
 		}
 	}
-	for _, m := range controllers {
-		for _, s := range op.ControlPlane.Unlisted {
-			if !m.Voter {
+	for _, s := range op.ControlPlane.Unlisted {
+		serves := func(c health.Controller) bool { return c.Address == s.Address && c.Serving() }
+		for _, m := range controllers {
+			if !m.Voter && slices.ContainsFunc(op.Snapshot.Controllers, serves) { // otherwise, no firewall is the cause
 				routes = append(routes, route{from: m.Conn, to: netip.AddrPortFrom(s.Address, 2380).String()})
 			}
 		}

@@ -89,7 +89,8 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		leader := s.etcdList(0).leader()
 		lost := s.loseQuorum(trio, leader)
-		s.killedEverywhere(haRecover, []string{"keep-data", "reset", "await-api"}, "--yes", "--powered-off="+strings.Join(lost, ","))
+		idle := []string{"keep-data", "reset", "await-api", "allow-syncer", "write-address", "add-survivor"}
+		s.killedEverywhere(haRecover, idle, "--yes", "--powered-off="+strings.Join(lost, ","))
 		s.checkServers(loadBalancer, leader)
 		s.replace(lost...)
 		s.haJoin(0)

@@ -107,7 +107,8 @@ func (e *ConflictError) Error() string {
 // server, and a control plane that hasn't started yet needs its servers in place.
 //
 // A controller is identified by address and port, never by the name of its slot. HAProxy can't rename a server at run
-// time, so a controller only takes a slot that has its own name or a neutral one.
+// time, so a controller only takes a slot that has its own name or a neutral one. If controllers swap their addresses,
+// HAProxy reloads.
 //
 // The order is: make all new servers ready, drain the others, write the file if its content changes, and remove the
 // drained servers. The file comes late because validating it takes longer than everything else. If a run is interrupted
@@ -322,8 +323,20 @@ func (p *planner) reloadReason() (string, error) {
 		return "it hasn't loaded its configuration yet", nil
 	case p.full():
 		return "it has no spare server for another controller", nil
+	case p.misnamed():
+		return "a server has another controller's name", nil
 	}
 	return "", nil
+}
+
+// misnamed says whether a controller runs in a slot with another one's name, because it got that one's address.
+func (p *planner) misnamed() bool {
+	return slices.ContainsFunc(p.running[p.spec.Backends()[0].Name], func(s ServerState) bool {
+		server, known := p.want.find(s.Address)
+		return known && slices.ContainsFunc(p.want.Servers, func(other BackendServer) bool {
+			return other != server && other.Name == s.Slot
+		})
+	})
 }
 
 // full says whether a new server finds no free slot, in the file or in a backend.

@@ -166,6 +166,10 @@ func TestPlanReloadsOnlyIfNecessary(t *testing.T) {
 		{"a controller is removed", nil, hosts(2), ""},
 		{"a controller is replaced", nil, hosts(1, 3), ""},
 		{"a name differs", nil, []BackendServer{{Name: "other", Address: host(1, true).Address, Active: true}, host(2, true)}, ""},
+		{"two swap their addresses", nil, []BackendServer{
+			{Name: "cp1", Address: host(2, true).Address, Active: true},
+			{Name: "cp2", Address: host(1, true).Address, Active: true},
+		}, "another controller's name"},
 		{"a different number of spares", func(_ *testing.T, w *world) { w.spec.Spares = 5 }, hosts(1, 2), ""},
 		{"a different check", func(_ *testing.T, w *world) { w.spec.Check = CheckTLS }, hosts(1, 2), "settings"},
 		{"a different port", func(_ *testing.T, w *world) { w.spec.Ports.KubeAPI = 7443 }, hosts(1, 2), "settings"},

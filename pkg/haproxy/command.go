@@ -38,7 +38,7 @@ case $key in EnvironmentFile*)
 while IFS= read -r line || [ -n "$line" ]; do printf '%s\n' "$line"; done <"${value% (ignore_errors=*}" || true
 esac
 done 2>/dev/null`, b.spec.ConfigPath, b.options.Unit)
-	out, err := b.machine.Output(ctx, script, nil)
+	out, err := b.machine.Query(ctx, script)
 	if err != nil {
 		return fmt.Errorf("resolving %s: %w", b.spec.ConfigPath, err)
 	}

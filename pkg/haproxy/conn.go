@@ -15,6 +15,8 @@ type Conn interface {
 	// Output runs a shell command and returns its standard output without the last newline. If the command fails, the
 	// error includes its standard error.
 	Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error)
+	// Query is like Output, but may be faster. It's for scripts that change nothing, and that are done in a moment.
+	Query(ctx context.Context, script shell.Command) (string, error)
 	// ReadFile returns fs.ErrNotExist if the file doesn't exist.
 	ReadFile(ctx context.Context, path string) ([]byte, error)
 	// WriteFile replaces a file atomically (temporary file in the same folder, fsync, rename). With mode 0, the new

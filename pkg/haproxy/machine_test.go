@@ -49,6 +49,10 @@ func (m *localMachine) Output(ctx context.Context, command shell.Command, stdin 
 	return strings.TrimSuffix(string(out), "\n"), err
 }
 
+func (m *localMachine) Query(ctx context.Context, script shell.Command) (string, error) {
+	return m.Output(ctx, script, nil)
+}
+
 func (m *localMachine) ReadFile(_ context.Context, path string) ([]byte, error) {
 	if err := m.allow("read", path); err != nil {
 		return nil, err

@@ -53,12 +53,12 @@ func (h *Conn) Name() string { return h.name }
 
 // becomeRoot checks whether commands need sudo, and whether sudo works without a password.
 func (h *Conn) becomeRoot(ctx context.Context) error {
-	var output strings.Builder
 	check := shell.Script(`uid=$(id -u) && echo "$uid" && { [ "$uid" = 0 ] || sudo -n sh -c :; }`)
-	err := ofScript(h.collect(ctx, check, nil, &output))
-	uid := strings.TrimSpace(output.String())
+	output, err := h.query(ctx, check)
+	uid := strings.TrimSpace(string(output.stdout))
 	if err == nil && uid != "0" {
-		h.elevate = "sudo -n "
+		h.queries.close() // the next shell runs as root
+		h.queries, h.elevate = nil, "sudo -n "
 	}
 	failed, refused := errors.AsType[*CommandError](err)
 	if !refused {
@@ -94,7 +94,7 @@ func (h *Conn) Close() error {
 	h.querying.Lock()
 	defer h.querying.Unlock()
 	if h.queries != nil {
-		h.queries.input.Close() // that ends the shell, without a round trip
+		h.queries.close()
 	}
 	if err := h.wire.Close(); err != nil {
 		return fmt.Errorf("closing the connection to %s: %w", h.name, err)

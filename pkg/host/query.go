@@ -38,6 +38,15 @@ type answer struct {
 // errAbandoned is the cause if a shell ends because of another query.
 var errAbandoned = errors.New("another query was canceled")
 
+// Query is like Output, but needs no new session. It's for scripts that change nothing, and that are done in a moment.
+func (h *Conn) Query(ctx context.Context, script shell.Command) (string, error) {
+	if h.trace != nil {
+		h.trace(h.name, strings.Replace(script.String(), shell.FileFunctions, "", 1))
+	}
+	a, err := h.query(ctx, script)
+	return strings.TrimSuffix(string(a.stdout), "\n"), err
+}
+
 // query runs a script as root that changes nothing, and that's done in a moment. If its exit code isn't 0, it returns a
 // *CommandError. If ctx ends, the script is terminated, because it would block later queries.
 func (h *Conn) query(ctx context.Context, script shell.Command) (answer, error) {
@@ -83,6 +92,9 @@ func (h *Conn) openShell() *queryShell {
 	h.queries = s
 	return s
 }
+
+// close ends the shell, without a round trip.
+func (s *queryShell) close() { s.input.Close() }
 
 // askScript runs a script in a subshell. It prints the output, a mark, the exit code with the error output, and another
 // mark.

@@ -102,10 +102,6 @@ stamp=$(stamp) || exit 0
 // Note returns the host's note, or nil if it has no valid one for the cluster with this CA fingerprint. If an
 // interrupted command is still stopping or isolating etcd, Note waits for it.
 func (n *Instance) Note(ctx context.Context, cluster string) (*Note, error) {
-	_, err := n.Conn.ReadFile(ctx, path.Join(n.memberDir(), noteName))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
 	out, err := n.withData(ctx, shell.Script(printNote), nil)
 	if err != nil {
 		return nil, fmt.Errorf("looking for an interrupted recovery: %w", err)
@@ -116,6 +112,12 @@ func (n *Instance) Note(ctx context.Context, cluster string) (*Note, error) {
 		return nil, nil
 	}
 	return note, nil
+}
+
+// MayHaveNote is false if the host has no note. It's faster than Note, and doesn't need to know the cluster.
+func (n *Instance) MayHaveNote(ctx context.Context) bool {
+	_, err := n.Conn.ReadFile(ctx, path.Join(n.memberDir(), noteName))
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // DeleteNote deletes the host's note, if it has one.

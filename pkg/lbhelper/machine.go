@@ -34,6 +34,11 @@ const lockInterval = 50 * time.Millisecond
 // maxStderr limits how much of a failed command's standard error is reported.
 const maxStderr = 2 << 10
 
+// Query is the same as Output.
+func (m machine) Query(ctx context.Context, script shell.Command) (string, error) {
+	return m.Output(ctx, script, nil)
+}
+
 // Output runs a shell command in a clean environment.
 func (machine) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", command.String())

@@ -102,8 +102,7 @@ func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
 // writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
 // there was none.
 func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) step.Step {
-	wanted := func(ctx context.Context) (*clientcmdapi.Config, error) {
-		text, err := cp.Seed.K0s.ExternalKubeconfig(ctx)
+	named := func(text []byte, err error) (*clientcmdapi.Config, error) {
 		if err != nil {
 			return nil, err
 		}
@@ -123,7 +122,7 @@ func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) 
 			if err != nil {
 				return "", err
 			}
-			cluster, err := wanted(ctx)
+			cluster, err := named(cp.Seed.K0s.AdminKubeconfig(ctx)) // it has the same CA, and is faster to get
 			if err != nil || !kube.SameCluster(present, cluster, k.context) {
 				return "", err
 			}
@@ -133,7 +132,7 @@ func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) 
 			return []string{fmt.Sprintf("%s: context %s, %s", k.path, k.context, cp.File.LoadBalancer.APIServer())}, nil
 		},
 		Run: func(ctx context.Context) error {
-			cluster, err := wanted(ctx)
+			cluster, err := named(cp.Seed.K0s.ExternalKubeconfig(ctx))
 			if err != nil {
 				return err
 			}

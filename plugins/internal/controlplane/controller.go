@@ -54,16 +54,13 @@ func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc) {
 // identify finds out which cluster the host belongs to, its address there, its configuration, and what data it has.
 // It sends all requests at the same time, because each one takes a while if the host is far away.
 func (m *Controller) identify(ctx context.Context) error {
-	return askAll(ctx, m.readConfig, m.readAddress, m.findEtcdData, func(ctx context.Context) error {
-		if err := m.readCA(ctx); err != nil {
-			return err
-		}
-		return m.readNote(ctx)
-	})
-}
-
-func (m *Controller) readNote(ctx context.Context) (err error) {
-	if m.Note = nil; m.BelongsToCluster() {
+	var mayHaveNote, hasToken bool
+	err := askAll(ctx, m.readConfig, m.readAddress, m.readCA,
+		func(ctx context.Context) (err error) { m.EtcdData, err = m.K0s.HasEtcdData(ctx); return err },
+		func(ctx context.Context) (err error) { hasToken, err = m.K0s.HasToken(ctx); return err },
+		func(ctx context.Context) error { mayHaveNote = m.K0s.MayHaveNote(ctx); return nil })
+	m.leftover, m.Note = m.EtcdData && hasToken, nil
+	if err == nil && mayHaveNote && m.BelongsToCluster() {
 		m.Note, err = m.K0s.Note(ctx, m.CA)
 	}
 	return err
@@ -138,13 +135,6 @@ func peerOf(certificate []byte) netip.Addr {
 	}
 	address, _ := netip.AddrFromSlice(parsed.IPAddresses[0])
 	return address.Unmap()
-}
-
-func (m *Controller) findEtcdData(ctx context.Context) (err error) {
-	if m.EtcdData, err = m.K0s.HasEtcdData(ctx); err == nil && m.EtcdData {
-		m.leftover, err = m.K0s.HasToken(ctx)
-	}
-	return err
 }
 
 // complete reports whether the host has joined a control plane. A failed join leaves a token, or a CA without a

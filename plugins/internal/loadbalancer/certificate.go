@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -16,23 +18,28 @@ import (
 // renewBefore is the remaining validity below which a certificate is replaced.
 const renewBefore = 30 * 24 * time.Hour
 
-// findCertificate checks whether HAProxy has a valid client certificate from the cluster with this CA for its health
-// checks, and whether it expires soon.
-func (h *HAProxyMachine) findCertificate(ctx context.Context, ca string) error {
-	client, err := h.Conn.ReadFile(ctx, haproxy.DefaultClientFile)
-	if err != nil {
+// readCertificate reads the client certificate of HAProxy's health checks, if it has one.
+func (h *HAProxyMachine) readCertificate(ctx context.Context) error {
+	var client, authority []byte
+	var reading errgroup.Group
+	reading.Go(func() (err error) { client, err = h.Conn.ReadFile(ctx, haproxy.DefaultClientFile); return err })
+	reading.Go(func() (err error) { authority, err = h.Conn.ReadFile(ctx, haproxy.DefaultCAFile); return err })
+	if err := reading.Wait(); err != nil {
 		return unlessAbsent(err)
 	}
-	authority, err := h.Conn.ReadFile(ctx, haproxy.DefaultCAFile)
-	if err != nil {
-		return unlessAbsent(err)
+	now := time.Now()
+	if left, err := kube.ValidFor(client, now); err == nil {
+		h.expires = now.Add(left)
 	}
-	fingerprint, caErr := kube.Fingerprint(authority)
-	left, clientErr := kube.ValidFor(client, time.Now())
-	// A reinstalled cluster has a different CA.
-	h.certified = caErr == nil && clientErr == nil && left > 0 && fingerprint == ca
-	h.renew = h.certified && left < renewBefore
+	h.issuer, _ = kube.Fingerprint(authority) // an invalid one is replaced
 	return nil
+}
+
+// checkCertificate finds out whether the certificate is valid for the cluster with this CA, and whether it expires soon.
+func (h *HAProxyMachine) checkCertificate(ca string) {
+	left := time.Until(h.expires)
+	h.certified = left > 0 && ca != "" && h.issuer == ca // a reinstalled cluster has a different CA
+	h.renew = h.certified && left < renewBefore
 }
 
 // Issuer creates a client certificate for HAProxy's health checks. It returns the certificate with its key, and the CA
@@ -108,10 +115,10 @@ func (h *HAProxyMachine) writeCertificate(ctx context.Context, ca, client []byte
 	if err := h.Conn.WriteFile(ctx, haproxy.DefaultClientFile, client, 0o600); err != nil {
 		return err
 	}
-	// Write the CA last: findCertificate uses it to tell which cluster the certificate is from.
+	// Write the CA last: checkCertificate uses it to tell which cluster the certificate is from.
 	if err := h.Conn.WriteFile(ctx, haproxy.DefaultCAFile, ca, 0o644); err != nil {
 		return err
 	}
 	h.certified, h.renew = true, false
-	return nil
+	return h.readCertificate(ctx)
 }

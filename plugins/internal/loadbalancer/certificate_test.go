@@ -42,9 +42,9 @@ func TestPartlyWrittenCertificateIsInvalid(t *testing.T) {
 		if err := IssueCertificate("", balancer, issue(t), fixed(true)).Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
 			t.Fatal(err)
 		}
-		h := balancer.Hosts[0]
-		if err := h.findCertificate(t.Context(), fingerprint(t)); err != nil || h.certified {
-			t.Errorf("interrupted before it wrote %s: certified %v, %v", cutOff, h.certified, err)
+		h := balanced(t, w).Hosts[0]
+		if h.checkCertificate(fingerprint(t)); h.certified {
+			t.Errorf("interrupted before it wrote %s: the certificate counts as valid", cutOff)
 		}
 	}
 }
@@ -60,8 +60,8 @@ func TestInterruptedRenewalStillReloadsHAProxy(t *testing.T) {
 			lb.Files["/etc/kubectl-ha/ca.crt"] = machinetest.CA
 			lb.Files["/etc/kubectl-ha/client.pem"] = machinetest.ClientCertificate(t, days)
 			balancer := balanced(t, w)
-			if err := balancer.Hosts[0].findCertificate(t.Context(), fingerprint(t)); err != nil || !balancer.Hosts[0].needsCertificate() {
-				t.Fatalf("the certificate isn't renewed: %v", err)
+			if balancer.Hosts[0].checkCertificate(fingerprint(t)); !balancer.Hosts[0].needsCertificate() {
+				t.Fatal("the certificate isn't renewed")
 			}
 			if err := IssueCertificate("", balancer, issue(t), fixed(true, server("cp1", "10.10.0.2"))).Run(t.Context()); err == nil {
 				t.Fatal("want an error, because this HAProxy can't be reloaded")
@@ -75,7 +75,7 @@ func TestInterruptedRenewalStillReloadsHAProxy(t *testing.T) {
 	}
 }
 
-func TestFindCertificate(t *testing.T) {
+func TestCheckCertificate(t *testing.T) {
 	for name, c := range map[string]struct {
 		ca, client       string
 		certified, renew bool
@@ -97,8 +97,8 @@ func TestFindCertificate(t *testing.T) {
 				w.Hosts["10.10.4.10"].Files["/etc/kubectl-ha/client.pem"] = c.client
 			}
 			h := balanced(t, w).Hosts[0]
-			if err := h.findCertificate(t.Context(), fingerprint(t)); err != nil || h.certified != c.certified || h.renew != c.renew {
-				t.Errorf("certified %v, renew %v, %v", h.certified, h.renew, err)
+			if h.checkCertificate(fingerprint(t)); h.certified != c.certified || h.renew != c.renew {
+				t.Errorf("certified %v, renew %v", h.certified, h.renew)
 			}
 		})
 	}

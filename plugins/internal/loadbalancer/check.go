@@ -24,9 +24,7 @@ func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []neti
 		if err := errors.Join(errs...); err != nil || !h.installed() {
 			return err
 		}
-		if err := h.findCertificate(ctx, ca); err != nil {
-			return err
-		}
+		h.checkCertificate(ca)
 		client := lb.client(h, h.certified)
 		current, err := client.Current(ctx)
 		if err != nil || servers == nil {
@@ -82,9 +80,7 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, ca string, servers Ser
 			problem))
 	}
 	return append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		if err := h.findCertificate(ctx, ca); err != nil {
-			return err
-		}
+		h.checkCertificate(ca)
 		current, err := lb.client(h, h.certified).Current(ctx)
 		switch {
 		case err != nil:

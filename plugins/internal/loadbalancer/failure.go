@@ -109,6 +109,6 @@ func (lb *LoadBalancer) Ping(ctx context.Context) error {
 }
 
 func (h *HAProxyMachine) ping(ctx context.Context) error {
-	_, err := h.Conn.Output(ctx, shell.Script("true"), nil)
+	_, err := h.Conn.Query(ctx, shell.Script("true"))
 	return err
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -27,7 +26,10 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		b := health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, h.Facts, h.At(err))}
 		b.Service = cmp.Or(h.Facts.Services["haproxy"], "absent")
 		if err == nil {
-			b.Running, b.Expires = state.Running, lb.certificateEnd(ctx, h)
+			b.Running = state.Running
+		}
+		if err == nil && lb.settings(h).Check == haproxy.CheckReadyz {
+			b.Expires = h.expires
 		}
 		if err == nil && state.HasBlock && state.Runtime != nil {
 			b.Backends, b.Servers = state.Spec.BackendNames(), state.Runtime.Servers
@@ -81,23 +83,6 @@ func (lb *LoadBalancer) Reach(
 		return other.Name(), nil
 	}
 	return "", err
-}
-
-// certificateEnd returns when the client certificate of the health checks expires. It's zero if there's none.
-func (lb *LoadBalancer) certificateEnd(ctx context.Context, h *HAProxyMachine) time.Time {
-	if lb.settings(h).Check != haproxy.CheckReadyz {
-		return time.Time{}
-	}
-	client, err := h.Conn.ReadFile(ctx, haproxy.DefaultClientFile)
-	if err != nil {
-		return time.Time{}
-	}
-	now := time.Now()
-	left, err := kube.ValidFor(client, now)
-	if err != nil {
-		return time.Time{}
-	}
-	return now.Add(left)
 }
 
 // BackendAddresses returns the addresses of the controllers in an HAProxy's configuration file.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
@@ -39,6 +40,8 @@ type HAProxyMachine struct {
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
 	own       *haproxy.Spec     // the settings in that file, if they count instead of the document's
 	adoption  *haproxy.Adoption // existing sections that the managed block replaces; nil if there are none
+	issuer    string            // fingerprint of the CA next to its client certificate
+	expires   time.Time         // when that certificate ends; zero if there is none
 	certified bool              // it has a valid client certificate from this cluster for its health checks
 	renew     bool              // that certificate expires soon
 	failed    atomic.Bool       // the run continues without it, see TolerateFailed
@@ -120,7 +123,10 @@ func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFun
 		h.own = &block.Spec
 		h.own.ConfigPath = path
 	}
-	return unlessAbsent(err)
+	if err := unlessAbsent(err); err != nil {
+		return err
+	}
+	return h.readCertificate(ctx)
 }
 
 func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }

@@ -22,9 +22,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// sampleSize is how many bytes at each end of a file are compared, in addition to its size. Reading k0s and image
-// bundles completely would take seconds on each host. Both have checksums of their content at one of their ends.
-const sampleSize = 4 << 20
+// Files of up to smallFile bytes are compared completely. Of larger ones, it's their size and sampleSize bytes at each
+// end. Reading k0s and image bundles completely would take seconds on each host. Both have checksums of their content
+// at one of their ends.
+const (
+	smallFile  = 8 << 20
+	sampleSize = 256 << 10
+)
 
 // Samples remembers the fingerprints of local files, because many hosts get the same ones. It's safe for concurrent
 // use.
@@ -52,15 +56,25 @@ func (s *Samples) of(path string) (string, error) {
 
 // fingerprint does the same as fingerprintScript.
 func fingerprint(content io.ReaderAt, size int64) (string, error) {
-	sum, n := sha256.New(), min(size, sampleSize)
-	_, err := io.Copy(sum, io.MultiReader(io.NewSectionReader(content, 0, n), io.NewSectionReader(content, size-n, n)))
+	parts := io.Reader(io.NewSectionReader(content, 0, size))
+	if size > smallFile {
+		parts = io.MultiReader(io.NewSectionReader(content, 0, sampleSize),
+			io.NewSectionReader(content, size-sampleSize, sampleSize))
+	}
+	sum := sha256.New()
+	_, err := io.Copy(sum, parts)
 	return fmt.Sprintf("%d:%x", size, sum.Sum(nil)), err
 }
 
 // fingerprintScript prints one line for each argument, with the fields of fileState.
 const fingerprintScript = shell.FileFunctions + `for file; do
 	if open_file "$file"; then
-		echo "$(stat -L -c '%a %U %u %G %g %s' "$opened"):$({ head -c "$n" "$opened" && tail -c "$n" "$opened"; } | sha256sum)"
+		about=$(stat -L -c '%a %U %u %G %g %s' "$opened")
+		if [ "${about##* }" -le "$small" ]; then
+			echo "$about:$(sha256sum <&3)"
+		else
+			echo "$about:$({ head -c "$n" "$opened" && tail -c "$n" "$opened"; } | sha256sum)"
+		fi
 	else
 		echo 0 - - - - missing
 	fi
@@ -77,7 +91,8 @@ func (m *Machine) fileStates(ctx context.Context, paths ...string) ([]fileState,
 	if len(paths) == 0 {
 		return nil, nil
 	}
-	out, err := m.Conn.Output(ctx, shell.Script(fingerprintScript, paths...).With("n", sampleSize), nil)
+	script := shell.Script(fingerprintScript, paths...).With("small", smallFile).With("n", sampleSize)
+	out, err := m.Conn.Query(ctx, script)
 	states := make([]fileState, len(paths))
 	for i := 0; i < len(states) && err == nil; i++ {
 		s := &states[i]

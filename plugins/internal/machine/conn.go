@@ -92,6 +92,12 @@ func (l limited) Output(ctx context.Context, command shell.Command, stdin io.Rea
 	return l.Conn.Output(ctx, command, stdin)
 }
 
+func (l limited) Query(ctx context.Context, script shell.Command) (string, error) {
+	ctx, cancel := l.limit(ctx)
+	defer cancel()
+	return l.Conn.Query(ctx, script)
+}
+
 func (l limited) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	ctx, cancel := l.limit(ctx)
 	defer cancel()

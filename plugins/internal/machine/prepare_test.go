@@ -35,8 +35,8 @@ func TestFileCommandsFollowNoLinksOfOtherUsers(t *testing.T) {
 		{"mode", ownWrittenCommand(f, shared+"/download", sum, 0), true},
 		{"mode of a link", ownWrittenCommand(f, shared+"/link", sum, 0), false},
 		{"mode of another file", ownWrittenCommand(f, shared+"/hard", sum, 0), false},
-		{"comparison", shell.Script(fingerprintScript, shared+"/download").With("n", 1), true},
-		{"comparison of a link", shell.Script(fingerprintScript, shared+"/link").With("n", 1), false},
+		{"comparison", shell.Script(fingerprintScript, shared+"/download").With("small", smallFile), true},
+		{"comparison of a link", shell.Script(fingerprintScript, shared+"/link").With("small", smallFile), false},
 	} {
 		if out, err := exec.Command("sh", "-c", c.command.String()).CombinedOutput(); (err == nil) != c.works {
 			t.Errorf("%s: got %v: %s", c.name, err, out)

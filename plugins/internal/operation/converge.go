@@ -22,7 +22,7 @@ func (op *Operation) Converge(ctx context.Context, steps []step.Step,
 	if !idle {
 		return op.Run(ctx, steps, confirm, summary)
 	}
-	op.findSyncer(ctx)
+	op.warnOfSyncerProblems(op.Snapshot.Objects.Syncer)
 	result, err := step.Run(ctx, done, op.Settings.Report)
 	if err != nil {
 		return err

@@ -98,6 +98,11 @@ func (h *Conn) Facts(context.Context) (*host.Facts, error) {
 	return &facts, nil
 }
 
+// Query is the same as Output.
+func (h *Conn) Query(ctx context.Context, script shell.Command) (string, error) {
+	return h.Output(ctx, script, nil)
+}
+
 // Output runs a command.
 func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (string, error) {
 	command := script.String()

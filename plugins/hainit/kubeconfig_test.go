@@ -34,6 +34,7 @@ func runningWorld(t *testing.T) *machinetest.World {
 	t.Helper()
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
+	w.Hosts["10.10.0.2"].Files["/var/lib/k0s/pki/admin.conf"] = adminKubeconfig(t, "https://localhost:6443", machinetest.CA)
 	status := w.Hosts["10.10.0.2"].Answer
 	w.Hosts["10.10.0.2"].Answer = func(command string) (string, error) {
 		if strings.HasSuffix(command, " kubeconfig admin") {

@@ -147,6 +147,11 @@ type Objects struct {
 	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running
 }
 
+// UnknownObjects returns the objects of a control plane in which no API server is ready.
+func UnknownObjects() *Objects {
+	return &Objects{Unknown: &Cause{Kind: Unreachable, Text: "no API server is ready"}}
+}
+
 // CheckUpgrade returns an error during an upgrade by k0s's autopilot, or if the objects couldn't be read.
 func (o *Objects) CheckUpgrade() error {
 	switch {

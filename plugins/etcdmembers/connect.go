@@ -86,7 +86,7 @@ func withTimeout(ctx context.Context, timeout time.Duration) (context.Context, c
 // poll observes the controllers, and lists the EtcdMember objects. If the user hasn't chosen a kubeconfig, it uses the
 // first API server that's ready.
 func (conn *connection) poll(ctx context.Context) clusterState {
-	objects := &health.Objects{Unknown: &health.Cause{Kind: health.Unreachable, Text: "no API server is ready"}}
+	objects := health.UnknownObjects()
 	list := func() {
 		ctx, cancel := withTimeout(ctx, conn.timeout)
 		defer cancel()

@@ -23,8 +23,8 @@ type dashboard struct {
 // maxChanges is how many changes the dashboard shows.
 const maxChanges = 8
 
-// draw writes the dashboard. Changes since the last refresh are bold. The summary comes first, because on a small
-// terminal the end is cut off.
+// draw writes the dashboard. Changes since the last refresh are bold. The summary comes first, because a small
+// terminal may not show the last lines.
 func (d *dashboard) draw(out io.Writer, l memberList, now time.Time) {
 	recent := l.changesSince(d.before)
 	for _, change := range recent {

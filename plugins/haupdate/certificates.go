@@ -41,7 +41,7 @@ func withoutCertificates(s *health.Snapshot) []string {
 // it may only get a quorum after the next restart. Until then, the others keep theirs over old connections.
 func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
 	unaffected := func(m *controlplane.Controller) bool { return !slices.Contains(names, m.Name()) }
-	expired := slices.DeleteFunc(slices.Clone(cp.Controllers()), unaffected)
+	expired := slices.DeleteFunc(cp.Controllers(), unaffected)
 	var lines []string
 	changes := map[*controlplane.Controller]step.Step{}
 	for _, m := range expired {

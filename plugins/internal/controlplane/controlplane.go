@@ -57,7 +57,7 @@ func (cp *ControlPlane) newController(m *machine.Machine) *Controller {
 	return &Controller{Machine: m, wanted: cp.File.Cluster.K0s, connect: cp.connect}
 }
 
-// Controllers returns the controllers that steps work on.
+// Controllers returns a new list of the controllers that steps work on.
 func (cp *ControlPlane) Controllers() []*Controller {
 	return machine.Filter(cp.hosts, (*Controller).Works)
 }

@@ -40,7 +40,7 @@ func (cp *ControlPlane) joining(ctx context.Context) []*Controller {
 		}
 		return nil
 	})
-	return slices.DeleteFunc(slices.Clone(cp.Controllers()), func(m *Controller) bool {
+	return slices.DeleteFunc(cp.Controllers(), func(m *Controller) bool {
 		_, isReady := ready.Load(m)
 		return isReady || m == cp.Seed
 	})

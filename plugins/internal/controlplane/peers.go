@@ -104,7 +104,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 	if !cp.File.LoadBalancer.CPLB {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(cp.Controllers()), func(m *Controller) bool {
+	return slices.DeleteFunc(cp.Controllers(), func(m *Controller) bool {
 		if m.Config == nil || !m.Config.Unicast() {
 			return true
 		}

@@ -23,7 +23,7 @@ import (
 func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	listed := cp.Controllers()
-	unknown := unknownObjects()
+	unknown := health.UnknownObjects()
 	objects := unknown
 	var performance map[string]*etcd.Performance
 	var balancers []health.LoadBalancer
@@ -70,10 +70,6 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 		s.Workers = append(s.Workers, h)
 	}
 	return s
-}
-
-func unknownObjects() *health.Objects {
-	return &health.Objects{Unknown: &health.Cause{Kind: health.Unreachable, Text: "no API server is ready"}}
 }
 
 func votersOf(s etcd.State) []haproxy.BackendServer {

@@ -61,7 +61,7 @@ func (op *Operation) Refresh(ctx context.Context) {
 // observeControlPlane sets op.Snapshot. It leaves out the workers and the load balancer, which take longer.
 func (op *Operation) observeControlPlane(ctx context.Context) {
 	op.ControlPlane.AskStatus()
-	objects := unknownObjects()
+	objects := health.UnknownObjects()
 	op.Snapshot = op.ControlPlane.Observe(ctx, func(ready *kube.Cluster) { objects = ObserveObjects(ctx, ready) })
 	op.Snapshot.Selection, op.Snapshot.Objects = op.Options.Selection(), objects
 }

@@ -81,6 +81,7 @@ func (r record) createArgs(h hostRecord) []string {
 		"--network", networkName(r.Name), "--ip", h.Address.String(),
 		"--label", labelLab + "=" + r.Name, "--label", labelHost + "=" + h.Name,
 		"--cgroupns", "private", "--tmpfs", "/run:exec", "--env", "container=docker",
+		"--restart", "on-failure", // after `reboot`, the container ends with an error
 		// k0s keeps containerd's layers here, which doesn't work on an overlay file system.
 		"--volume", "/var/lib/k0s",
 	}

@@ -48,7 +48,7 @@ RUN set -eu; \
 
 # systemd's signal for a clean shutdown, which "docker stop" sends.
 STOPSIGNAL SIGRTMIN+3
-CMD ["/sbin/init"]
+CMD ["/bin/sh", "/usr/local/lib/lab/init"]
 
 FROM host AS haproxy
 RUN set -eu; \

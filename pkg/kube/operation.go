@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"sync"
 	"time"
 
 	"github.com/go-logr/logr"
@@ -22,8 +23,7 @@ const OperationLease = "kubectl-ha"
 // OperationHold is the time after which the Lease expires if its holder doesn't renew it.
 const OperationHold = time.Minute
 
-// leaseTiming has the durations for leader election. renew has to be longer than the restart of a single API server
-// takes.
+// leaseTiming has the durations for leader election.
 type leaseTiming struct{ hold, renew, retry time.Duration }
 
 func operationTiming() leaseTiming {
@@ -43,12 +43,13 @@ func (e *OperationHeldError) Error() string {
 		e.Since.Local().Format(time.DateTime), operationTiming().hold, metav1.NamespaceSystem, OperationLease)
 }
 
-// errLeaseLost is the cause if a command stops because it couldn't renew its Lease.
-var errLeaseLost = errors.New("lost the lock on the control plane, because its Lease couldn't be renewed or was " +
-	"deleted: run the same command again to finish the work")
+// errLeaseLost is the cause if a command stops because another one has its Lease.
+var errLeaseLost = errors.New("lost the lock on the control plane, because another command has taken its Lease: " +
+	"once that's done, run the same command again")
 
 // LockOperation takes the Lease, so that no other command can change the control plane. If another command holds it, it
-// returns an OperationHeldError. The returned context ends if the Lease is lost, and release releases the Lease.
+// returns an OperationHeldError. The returned context ends if another command takes the Lease, and release releases
+// the Lease. It isn't lost while the API is down, because the holder may be about to repair that.
 //
 // abandoned reports whether a holder no longer exists, for example because its process on this machine was killed.
 // LockOperation then takes the Lease without waiting until it expires.
@@ -66,7 +67,8 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 	// The elector's log messages would only confuse users.
 	electing, stop := context.WithCancel(klog.NewContext(context.WithoutCancel(ctx), logr.Discard()))
 	acquired, ended, permanent := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
+	markAcquired := sync.OnceFunc(func() { close(acquired) })
+	election := leaderelection.LeaderElectionConfig{
 		Name: OperationLease,
 		Lock: failFastLock{&resourcelock.LeaseLock{
 			LeaseMeta:  metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: OperationLease},
@@ -76,22 +78,32 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 		LeaseDuration: timing.hold, RenewDeadline: timing.renew, RetryPeriod: timing.retry,
 		ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{
-			OnStartedLeading: func(context.Context) { close(acquired) },
-			OnStoppedLeading: func() { lose(errLeaseLost) },
+			OnStartedLeading: func(context.Context) { markAcquired() },
+			OnStoppedLeading: func() {},
+			OnNewLeader: func(identity string) {
+				select {
+				case <-acquired:
+					if identity != holder && identity != "" {
+						lose(errLeaseLost)
+						stop()
+					}
+				default:
+				}
+			},
 		},
-	})
-	if err != nil {
-		stop()
-		return nil, nil, fmt.Errorf("locking the control plane: %w", err)
 	}
 	go func() {
 		defer close(ended)
-		elector.Run(electing)
+		for electing.Err() == nil { // an election ends if the Lease can't be renewed in time
+			leaderelection.RunOrDie(electing, election)
+		}
 	}()
 	release := func() {
 		stop()
 		<-ended
+		lose(nil)
 	}
+	var err error
 	select {
 	case <-acquired:
 		return running, release, nil

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
@@ -132,6 +133,29 @@ func TestLosingTheLeaseEndsTheContext(t *testing.T) {
 	if cause := context.Cause(locked); !errors.Is(cause, errLeaseLost) {
 		t.Errorf("the context ended with %v", cause)
 	}
+}
+
+func TestTheLeaseOutlastsAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := fake.NewClientset()
+		var down atomic.Bool
+		client.PrependReactor("*", "leases", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return down.Load(), &coordinationv1.Lease{}, errors.New("connection refused")
+		})
+		c := &Cluster{Client: client}
+		locked, release, err := c.LockOperation(t.Context(), "me", neverAbandoned)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		down.Store(true)
+		time.Sleep(10 * time.Minute)
+		down.Store(false)
+		time.Sleep(10 * time.Second)
+		if lease, err := c.Operation(t.Context(), neverAbandoned); err != nil || lease.Held == nil || locked.Err() != nil {
+			t.Errorf("got %+v, %v, and the context error %v", lease, err, locked.Err())
+		}
+	})
 }
 
 func TestExpired(t *testing.T) {

@@ -118,7 +118,7 @@ func (c *client) getPatiently(ctx context.Context) (told int, err error) {
 		told++
 		wait(ctx, later.after)
 		if ctx.Err() != nil {
-			return told, err
+			return told, fmt.Errorf("gave up after %d retries: %w", told, err)
 		}
 	}
 }

@@ -88,6 +88,7 @@ func TestHealthOfAPIServersDecidesAboutRotation(t *testing.T) {
 		s.sh(guide[1], "pkill -STOP -x kube-apiserver")
 		s.awaitServers(guide[0], guide[2])
 		for range 20 {
+			s.api().Close() // clients share their connection, which may lead to the hung server
 			if err := s.api().Ready(t.Context()); err != nil {
 				t.Errorf("a request failed: %v", err)
 			}

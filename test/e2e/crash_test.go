@@ -60,8 +60,8 @@ func TestEjectKilledAtAnyStep(t *testing.T) {
 
 	victim := s.etcdList(0).leader()
 	left := without(guide, victim)
-	// After a kill, the newest connections are old enough, so the next run skips await-quiet.
-	r := s.killedEverywhere(haEject, []string{"await-quiet"}, victim, "--yes", "--snapshot=etcd.db", "--timeout=1m")
+	// After a kill, the newest connections are old enough, so the next run skips await-quiet. A healthy member needs neither of the others.
+	r := s.killedEverywhere(haEject, []string{"await-quiet", "keep-data", "save-address"}, victim, "--yes", "--snapshot=etcd.db", "--timeout=1m")
 	if r.code != 0 {
 		t.Fatal("ha-eject failed")
 	}

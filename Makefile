@@ -139,6 +139,14 @@ bench-eject: build ## Compare ha-eject and ha-join with a minimal script
 bench-update: build ## Measure ha-update under load, and with 200 simulated workers (15 minutes; K0S_UPGRADE=/path/to/newer/k0s)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpdate ./test/e2e/
 
+.PHONY: bench-reboot
+bench-reboot: build ## Measure what clients notice while all hosts reboot (15 minutes)
+	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchReboot ./test/e2e/
+
+.PHONY: bench-upgrade
+bench-upgrade: build ## Measure an upgrade of controllers and workers with pods (K0S_BINARY and the newer K0S_UPGRADE)
+	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpgrade ./test/e2e/
+
 .PHONY: bench-sync
 bench-sync: build ## Measure how fast the syncer updates HAProxy (10 minutes)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchSync ./test/e2e/

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"fmt"
 	"path"
 	"slices"
+	"strings"
 )
 
 // API versions and kinds of the documents in a cluster file.
@@ -23,7 +25,8 @@ type Cluster struct {
 	Name  string
 	Hosts []*HostEntry
 	K0s   K0s
-	Line  int // line number in the file
+	Drain Drain `json:",omitzero"`
+	Line  int   // line number in the file
 
 	entries []*HostEntry // all entries of the list in the file, also those that aren't in Hosts
 }
@@ -41,13 +44,28 @@ func (c *Cluster) fields(m mapping) {
 			m.check(func(f fields) { h.checkFields(f, c) })
 		})
 		nestedField(m, "k0s", c.K0s.fields)
-		ignoredField(m, "options", onlyOtherTools)
+		nestedField(m, "options", c.optionFields)
 	})
 	m.check(func(f fields) {
 		c.checkHosts(f.at("spec"))
+		c.setFileVersions(f.r)
 		c.entries = c.Hosts
 		c.Hosts = slices.DeleteFunc(slices.Clone(c.Hosts), func(h *HostEntry) bool { return h.leave })
 	})
+}
+
+// setFileVersions sets UploadFile.K0sVersion.
+func (c *Cluster) setFileVersions(r *reader) {
+	for i, h := range c.Hosts {
+		for j, file := range h.Files {
+			if !file.IsURL() || !strings.Contains(strings.ReplaceAll(file.Source, "%%", ""), "%v") {
+				continue
+			}
+			if file.K0sVersion = c.K0s.Version; file.K0sVersion == "" {
+				r.warn(file.Line, fmt.Sprintf("spec.hosts[%d].files[%d].src", i, j), "%%v needs a version: set spec.k0s.version")
+			}
+		}
+	}
 }
 
 // Controllers returns the hosts that run the control plane, in the file's order.
@@ -196,6 +214,9 @@ type UploadFile struct {
 	User    string
 	Group   string
 	Line    int
+
+	// K0sVersion is spec.k0s.version, if the source is a URL with the placeholder %v.
+	K0sVersion string `json:",omitempty"`
 }
 
 func (u *UploadFile) fields(m mapping) {

@@ -43,8 +43,11 @@ func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newH
 		switch {
 		case !field.present():
 			continue
+		case field.name == "files":
+			e.addFiles(hosts, model, field.value)
+			continue
 		case !slices.Contains(shared(), field.name):
-			if field.name == "hooks" || field.name == "files" {
+			if field.name == "hooks" {
 				e.leftOut = append(e.leftOut, field.name)
 			}
 			continue
@@ -77,6 +80,29 @@ func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newH
 		e.fields = append(e.fields, scalar(name, "!!str"), node)
 	}
 	return e
+}
+
+// addFiles adds those of the model's files that all controllers have.
+func (e *newHostEntry) addFiles(hosts []*HostEntry, model int, files value) {
+	list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Style: files.node.Style & yaml.FlowStyle}
+	for i, item := range files.items() {
+		file := hosts[model].Files[i]
+		lacks := func(h *HostEntry) bool { return h.IsController() && !slices.ContainsFunc(h.Files, file.same) }
+		if slices.ContainsFunc(hosts, lacks) {
+			e.leftOut = append(e.leftOut, "file "+cmp.Or(file.Dst, file.Name, file.DstDir))
+		} else {
+			list.Content = append(list.Content, plainCopy(item.node))
+		}
+	}
+	if len(list.Content) > 0 {
+		e.fields = append(e.fields, scalar("files", "!!str"), list)
+	}
+}
+
+func (u *UploadFile) same(other *UploadFile) bool {
+	moved := *other
+	moved.Line = u.Line
+	return *u == moved
 }
 
 // address changes a connection so that it's for another host.

@@ -38,7 +38,12 @@ func (d *diagnosis) checkCommands() {
 // checkLease reports an interrupted command that has left nothing else behind that's known to be its work.
 func (d *diagnosis) checkLease() {
 	objects := d.objects()
-	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished)) > 0 {
+	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished, Maintenance)) > 0 {
+		return
+	}
+	if objects.Maintenance.Reboot.Unfinished(d.Taken) {
+		f := finding(Interrupted, Warning, "", "kubectl ha-update --reboot hasn't finished")
+		d.findings.add(f.fix(byHand("To finish it, run the same command again.")))
 		return
 	}
 	f := finding(Interrupted, Warning, "", "kubectl %s was interrupted", objects.Interrupted)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
 // maxLeaderAge is how long a component may go without a leader. Its Lease lasts for 15 s.
@@ -41,6 +43,10 @@ func (d *diagnosis) checkVersions() {
 	var versions []string
 	for _, c := range d.unexplained() {
 		versions = append(versions, c.Version)
+	}
+	if len(versions) > 0 {
+		api, _ := k0s.ParseVersion(versions[0]) // no Node is too old for an unknown version
+		d.findings.add(TooOld(d.objects().Nodes, api, d.Selection)...)
 	}
 	if d.Settings != nil {
 		versions = d.Settings.Versions

@@ -16,8 +16,8 @@ type Diagnosis struct {
 func Diagnose(s *Snapshot) Diagnosis {
 	d := &diagnosis{Snapshot: s, explained: map[string]bool{}}
 	for _, rule := range []func(){
-		d.checkCommands, d.checkHosts, d.checkControllers, d.checkMembers, d.checkDatabase, d.checkComponents,
-		d.checkVersions, d.checkRisks, d.checkLease, d.checkKubeconfigs,
+		d.checkCommands, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkMembers, d.checkDatabase,
+		d.checkComponents, d.checkVersions, d.checkRisks, d.checkLease, d.checkKubeconfigs,
 	} {
 		rule()
 	}

@@ -214,6 +214,23 @@ func situations() []situation {
 		{"k0s starts, but waits for a quorum", HostDown, func(s healthy) { s.powerOff(0, 2); s.Controllers[1].Uptime = time.Second }},
 		{"k0s's service was deleted", ServiceMissing, func(s healthy) { s.stop(1); s.Controllers[1].Service = "" }},
 		{"k0s is disabled", K0sDisabled, func(s healthy) { s.Controllers[0].Disabled = true }},
+		{"a reboot is pending", RebootNeeded, func(s healthy) { s.Controllers[0].NeedsReboot, s.balancer().NeedsReboot = true, true }},
+		{"a controller is off for maintenance", Maintenance, func(s healthy) {
+			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark
+			s.powerOff(0)
+		}},
+		{"a reboot was interrupted", Maintenance, func(s healthy) { s.Objects.EtcdMembers[1].DrainedBy = RebootMark }},
+		{"a worker is off for maintenance", Maintenance, func(s healthy) {
+			s.Workers = []Host{{Name: "w1", Node: "w1", SSH: &Cause{Unreachable, "no route to host"}}}
+			s.Objects.Nodes = []kube.Node{{Name: "w1", DrainedBy: MaintenanceMark}}
+		}},
+		{"a worker can't mark a controller", K0sStopped, func(s healthy) {
+			s.stop(1)
+			s.Objects.Nodes = []kube.Node{{Name: "cp2", Ready: true, DrainedBy: MaintenanceMark}}
+		}},
+		{"a kubelet is too old", VersionSkew, func(s healthy) {
+			s.Objects.Nodes = []kube.Node{{Name: "w1", Ready: true, Version: "v1.32.9+k0s"}, {Name: "w2", Ready: true, Version: "v1.33.0"}}
+		}},
 		{"k0s.yaml is invalid", ConfigInvalid, func(s healthy) { s.Controllers[0].Config = refused; s.differ(0) }},
 		{"a disk is full", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.Free = 0 }},
 		{"a disk is almost full", DiskFull, func(s healthy) { s.Controllers[0].Disk.Free = 500e6 }},

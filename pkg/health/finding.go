@@ -29,6 +29,8 @@ const (
 	K0sDisabled    ID = "k0s-disabled"
 	CommandRunning ID = "command-running"
 	Interrupted    ID = "command-interrupted"
+	Maintenance    ID = "maintenance"
+	RebootNeeded   ID = "reboot-needed"
 	ZoneHasQuorum  ID = "zone-has-quorum"
 )
 
@@ -87,6 +89,7 @@ const (
 // Other findings.
 const (
 	NodeNotReady    ID = "node-not-ready"
+	VersionSkew     ID = "version-skew"
 	NoNetworkPlugin ID = "no-network-plugin"
 	SyncerDown      ID = "syncer-down"
 	SyncerFailing   ID = "syncer-failing"

@@ -27,7 +27,7 @@ func (d *diagnosis) checkHosts() {
 		}
 	}
 	for _, h := range d.Workers {
-		if f, found := d.workerCause(h); found {
+		if f, found := d.workerCause(h); found && !d.isExplained(h.Node) {
 			d.findings.add(f)
 			d.explain(h.Name, h.Node)
 		}
@@ -158,12 +158,28 @@ func (d *diagnosis) checkRisks() {
 	for _, c := range d.unexplained() {
 		d.findings.add(d.expiring(c)...)
 		if c.Disabled {
-			f := finding(K0sDisabled, Warning, c.Name, "k0s doesn't start at boot on "+theHosts)
-			d.findings.add(f.fix(c.serviceAction("To change that", "enable", k0s.ControllerService)))
+			d.findings.add(NotEnabled(c.Host, k0s.ControllerService))
+		}
+	}
+	for _, h := range d.Workers {
+		if h.Disabled && !d.isExplained(h.Name) {
+			d.findings.add(NotEnabled(h, k0s.WorkerService))
+		}
+	}
+	for _, h := range d.Hosts() {
+		if h.NeedsReboot && !d.isExplained(h.Name) {
+			d.findings.add(finding(RebootNeeded, Warning, h.Name, "updates are waiting for a reboot on "+theHosts).
+				fix(d.command("To reboot one host after the other", "ha-update", "--reboot=if-needed")))
 		}
 	}
 	d.checkZones()
 	d.checkPerformance()
+}
+
+// NotEnabled returns the finding for a service that doesn't start at boot.
+func NotEnabled(h Host, service string) Finding {
+	return finding(K0sDisabled, Warning, h.Name, "%s doesn't start at boot on "+theHosts, service).
+		fix(h.serviceAction("To change that", "enable", service))
 }
 
 // checkZones warns if etcd doesn't tolerate the loss of one zone. If all voters are in the same zone, the user doesn't

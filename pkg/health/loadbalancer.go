@@ -66,6 +66,9 @@ func withoutFindings(rows []Row) []Row {
 // balancerRow doesn't blame HAProxy for the servers of controllers that have a finding of their own.
 func (d *diagnosis) balancerRow() Row {
 	row := LoadBalancers(d.Endpoint.Balancers, d.expectedServers(), d.Now(), d.Selection)
+	if d.Endpoint.Reach == nil { // otherwise, clients need the load balancer that's out of service
+		row.Findings = d.withoutExplained(row.Findings)
+	}
 	updating := d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)
 	if len(updating) > 0 || !d.Etcd.HasQuorum() { // their fixes also update HAProxy
 		row.Findings = row.Findings.Without(HAProxyOutdated)

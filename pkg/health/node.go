@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -89,4 +90,24 @@ func notReady(n kube.Node, selection Selection) Finding {
 	return finding(NodeNotReady, Problem, n.Name, "the Node isn't ready on "+theHosts).
 		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(problem, "its kubelet hasn't reported yet"))).
 		fix(byHand("Check that k0s runs there, and that the host can reach the API."))
+}
+
+// maxSkew is how many minor versions a kubelet may be older than the API server (Kubernetes, "Version Skew Policy").
+const maxSkew = 3
+
+// TooOld returns a finding for the Nodes whose kubelets can't work with the API servers of a k0s version.
+func TooOld(nodes []kube.Node, api k0s.Version, selection Selection) Findings {
+	var findings Findings
+	for _, n := range nodes {
+		var major, minor int
+		if _, err := fmt.Sscanf(n.Version, "v%d.%d", &major, &minor); err != nil || api.Minor-minor <= maxSkew {
+			continue
+		}
+		findings.add(finding(VersionSkew, Warning, n.Name, "the kubelet is too old for Kubernetes v%d.%d on "+theHosts,
+			api.Major, api.Minor).
+			fix(byHand("Power the host on, and make sure that it's in the cluster file."),
+				run("", selection.Command("ha-update")...)).
+			otherwise(run("If you no longer need it", selection.Command("ha-eject", n.Name)...)))
+	}
+	return findings
 }

@@ -54,6 +54,8 @@ type Host struct {
 	Disk             *k0s.Disk     `json:",omitempty"`
 	InitSystem       string        // "systemd" or "openrc"
 	Service          string        // state of k0s's or HAProxy's service, such as "active"
+	Disabled         bool          `json:",omitempty"` // k0s doesn't start at boot
+	NeedsReboot      bool          `json:",omitempty"`
 	Version          string        // of k0s
 	Node             string        // name of its Node; empty if it has none
 }
@@ -91,7 +93,6 @@ type Controller struct {
 	Unfinished  *Record    `json:",omitempty"` // of a command that hasn't finished
 
 	Uptime       time.Duration // of k0s's process; 0 if it's unknown
-	Disabled     bool          // k0s doesn't start at boot
 	LockedBy     string        // who runs a command that has locked the host
 	Certificates []k0s.Certificate
 	Performance  *etcd.Performance `json:",omitempty"`
@@ -142,6 +143,7 @@ type Objects struct {
 	Syncer        []kube.SyncerStatus  `json:",omitempty"`
 	SyncerRenewed time.Time            `json:",omitzero"`
 	Upgrade       *Upgrade             `json:",omitempty"`
+	Maintenance   kube.Maintenance     `json:",omitzero"`
 	// Interrupted is a command that has ended without releasing its Lease, such as "ha-join".
 	Interrupted string                   `json:",omitempty"`
 	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running

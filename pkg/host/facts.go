@@ -23,6 +23,7 @@ import (
 type Facts struct {
 	Hostname       string // from the kernel
 	MachineID      string // /etc/machine-id
+	BootID         string // changes at every boot
 	Arch           string // as in the names of k0s's releases (amd64, arm64, arm, riscv64), or else "unknown"
 	InitSystem     string // "systemd" or "openrc"
 	PackageManager string // "apt", "dnf", "yum", "apk", "zypper" or "pacman"
@@ -30,6 +31,7 @@ type Facts struct {
 	Firewalld      bool   // firewalld is running
 	Sudo           bool   // commands need sudo
 	Socat          bool   // socat is installed
+	RebootRequired bool   // its files say so; see also NeedsReboot
 
 	ClockOffset      time.Duration // the host's clock minus ours
 	ClockOffsetError time.Duration // maximum error of ClockOffset: half of the round trip, plus the clock's resolution
@@ -45,6 +47,7 @@ type Facts struct {
 	K0sVersion string            // "v1.36.3+k0s.2"
 	K0sArgs    []string          // command line in k0s's service, whether it runs or not
 	Services   map[string]string // k0scontroller, k0sworker, haproxy → "active", "inactive", "failed", …, if they exist
+	Disabled   []string          // those of Services that don't start at boot
 	EtcdData   bool              // /var/lib/k0s/etcd/member exists
 
 	DiskFreeData int64 // free bytes in /var/lib/k0s, or where it will be
@@ -107,6 +110,12 @@ func parseFacts(output string) (*Facts, reading, error) {
 			f.Hostname = value
 		case "machine-id":
 			f.MachineID = value
+		case "boot-id":
+			f.BootID = value
+		case "reboot-required":
+			f.RebootRequired = true
+		case "disabled":
+			f.Disabled = append(f.Disabled, value)
 		case "machine":
 			f.Arch = arch(value)
 		case "init":
@@ -157,6 +166,7 @@ func parseFacts(output string) (*Facts, reading, error) {
 
 var (
 	machineIDPattern = regexp.MustCompile(`^[0-9a-fA-F]{32}$`)
+	bootIDPattern    = regexp.MustCompile(`^[0-9a-f-]{36}$`)
 	versionPattern   = regexp.MustCompile(`^v?\d+\.\d+\.\d+[-+.0-9A-Za-z]{0,64}$`)
 )
 
@@ -167,6 +177,8 @@ func validFact(key, value string) bool {
 		return config.IsHostName(value)
 	case "machine-id":
 		return machineIDPattern.MatchString(value)
+	case "boot-id":
+		return bootIDPattern.MatchString(value)
 	case "k0s-version":
 		return versionPattern.MatchString(value)
 	case "init":

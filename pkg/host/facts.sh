@@ -47,6 +47,18 @@ if [ -r /etc/machine-id ]; then
 	fact machine-id "$id"
 fi
 
+read -r id </proc/sys/kernel/random/boot_id && fact boot-id "$id"
+
+# Plain Debian doesn't create reboot-required. But it builds a new initrd for each kernel.
+set -- /boot/initrd.img-*
+if [ -e /run/reboot-required ]; then
+	echo reboot-required yes
+elif [ -e "$1" ]; then
+	{ grep ^btime /proc/stat && stat -c 'initrd %Y' "$@"; } | awk '
+		$1 == "btime" { boot = $2 }
+		$1 == "initrd" && $2 > boot { print "reboot-required yes"; exit }'
+fi
+
 if [ -d /run/systemd/system ]; then
 	echo init systemd
 elif have openrc-init || grep -q '::sysinit:.*openrc' /etc/inittab 2>/dev/null; then
@@ -114,10 +126,11 @@ fi
 set -- k0scontroller k0sworker haproxy keepalived
 if [ -d /run/systemd/system ]; then
 	# systemctl prints a block of lines for each unit, in the same order, followed by an empty line.
-	{ systemctl show -p LoadState -p ActiveState "$@" 2>/dev/null && echo; } | while IFS== read -r key value; do
+	{ systemctl show -p LoadState -p ActiveState -p UnitFileState "$@" 2>/dev/null && echo; } | while IFS== read -r key value; do
 		case $key in
 		LoadState) loaded=$value ;;
 		ActiveState) state=$value ;;
+		UnitFileState) case $value in disabled | masked | enabled-runtime) fact disabled "$1" ;; esac ;;
 		'')
 			[ "$loaded" = not-found ] || fact "service $1" "$state"
 			shift
@@ -127,6 +140,7 @@ if [ -d /run/systemd/system ]; then
 else
 	for unit; do
 		[ -e "/etc/init.d/$unit" ] || continue
+		[ -e "/etc/runlevels/default/$unit" ] || [ -e "/etc/runlevels/boot/$unit" ] || fact disabled "$unit"
 		if rc-service "$unit" status >/dev/null 2>&1; then
 			echo "service $unit active"
 		else

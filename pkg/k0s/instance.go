@@ -148,3 +148,11 @@ func (n *Instance) DefaultConfig(ctx context.Context) ([]byte, error) {
 	}
 	return []byte(out), nil
 }
+
+// ImportImages imports an image bundle. k0s does that by itself, but later, and doesn't say when it's done.
+func (n *Instance) ImportImages(ctx context.Context, bundle string) error {
+	if _, err := n.run(ctx, "ctr", "images", "import", bundle); err != nil {
+		return fmt.Errorf("importing the images: %w", err)
+	}
+	return nil
+}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"strings"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -83,4 +84,28 @@ systemctl -q is-active "$service" || echo k0s
 func (n *Instance) Crashing(ctx context.Context, service string) ([]string, error) {
 	out, err := n.Conn.Output(ctx, shell.Script(crashScript).With("service", service), nil)
 	return strings.Fields(out), err
+}
+
+// endedScript prints the name of a process each time that it has ended within the last $seconds.
+const endedScript = `[ -d /run/systemd/system ] || exit 0
+journalctl -q -o cat --since="-${seconds}s" -u "$service" | sed -n -e 's/.*Scheduled restart job.*/k0s/p' \
+	-e 's/.*msg="Restarted ([0-9]*)".*component=\(etcd\|containerd\|kube[a-z-]*\).*/\1/p'`
+
+// crashLoop is how often a process has to end before it's hopeless to wait for it. While members join, etcd and the API
+// server can end once or twice.
+const crashLoop = 4
+
+// CrashLooping returns the processes that have ended again and again within a time: "k0s", or its components. Without
+// systemd, it finds none.
+func (n *Instance) CrashLooping(ctx context.Context, service string, within time.Duration) ([]string, error) {
+	script := shell.Script(endedScript).With("service", service).With("seconds", int(within.Seconds()))
+	out, err := n.Conn.Output(ctx, script, nil)
+	var looping []string
+	ends := map[string]int{}
+	for name := range strings.FieldsSeq(out) {
+		if ends[name]++; ends[name] == crashLoop {
+			looping = append(looping, name)
+		}
+	}
+	return looping, err
 }

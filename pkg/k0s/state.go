@@ -17,7 +17,6 @@ import (
 // State is what the files and processes on a controller show, without asking k0s or its components.
 type State struct {
 	Uptime       time.Duration // of k0s's process; 0 if it doesn't run, and without systemd
-	Disabled     bool          // the service doesn't start at boot
 	Updating     bool          // an update has started, but not finished
 	LockedBy     string        // who holds the lock file
 	Disk         *Disk         // with etcd's data; nil if it's unknown
@@ -54,12 +53,9 @@ func certificateFiles() [][2]string {
 // stateScript prints lines with a key and a value. Its arguments are the names of the certificates.
 const stateScript = shell.FileFunctions + formerChecks + `! interrupted || echo updating
 if [ -d /run/systemd/system ]; then
-	systemctl show -p MainPID -p UnitFileState "$service" | while IFS== read -r key value; do
-		case $key in
-		UnitFileState) [ "$value" != disabled ] || echo disabled ;;
-		MainPID) read -r now _ </proc/uptime && read -r stat <"/proc/$value/stat" && set -- ${stat##*) } &&
-			echo "uptime $((${now%.*} - ${20} / 100 + 1))" ;;
-		esac
+	systemctl show -p MainPID "$service" | while IFS== read -r _ pid; do
+		read -r now _ </proc/uptime && read -r stat <"/proc/$pid/stat" && set -- ${stat##*) } &&
+			echo "uptime $((${now%.*} - ${20} / 100 + 1))"
 	done
 fi 2>/dev/null
 if { read -r holder && read -r pid; } 2>/dev/null <"$lock" && [ -d "/proc/$pid" ]; then
@@ -104,7 +100,7 @@ func parseState(out, etcdDir string) State {
 		values[key] = append(values[key], value)
 	}
 	text := func(key string) string { return strings.Join(values[key], "\n") }
-	s := State{Updating: values["updating"] != nil, Disabled: values["disabled"] != nil, LockedBy: shorten(text("locked"))}
+	s := State{Updating: values["updating"] != nil, LockedBy: shorten(text("locked"))}
 	if seconds, err := strconv.ParseUint(text("uptime"), 10, 32); err == nil {
 		s.Uptime = time.Duration(seconds) * time.Second
 	}
@@ -125,4 +121,15 @@ func parseState(out, etcdDir string) State {
 		}
 	}
 	return s
+}
+
+// Creates reports whether k0s writes a file itself when it starts.
+func (n *Instance) Creates(file string) bool {
+	if file == path.Join(n.dataDir(), "konnectivity.conf") || strings.HasPrefix(file, "/run/k0s/") {
+		return true
+	}
+	name, inPKI := strings.CutPrefix(file, n.PKI()+"/")
+	name = strings.TrimSuffix(name, path.Ext(name))
+	isCertificate := func(files [2]string) bool { return files[0] == name }
+	return inPKI && (name == "sa" || slices.ContainsFunc(certificateFiles(), isCertificate))
 }

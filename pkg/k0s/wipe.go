@@ -92,12 +92,15 @@ func (n *Instance) EndAPIConnections(ctx context.Context) error {
 	return nil
 }
 
+// KeepalivedConfig is the file that k0s writes for its own load balancing.
+const KeepalivedConfig = "/run/k0s/keepalived.conf"
+
 // ReleaseAddress makes k0s's own load balancing give up the virtual address until k0s restarts. Call it right before
 // k0s stops. k0s can hang then, until systemd kills it after 90 seconds. keepalived would keep the address for that
 // time, and forever if k0s doesn't restart.
 func (n *Instance) ReleaseAddress(ctx context.Context) error {
 	// k0s starts keepalived again, but only writes its configuration when k0s itself starts.
-	command := shell.Format("rm -f /run/k0s/keepalived.conf\n%s", terminate("keepalived"))
+	command := shell.Format("rm -f %s\n%s", KeepalivedConfig, terminate("keepalived"))
 	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
 		return fmt.Errorf("releasing the virtual address: %w", err)
 	}

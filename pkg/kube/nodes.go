@@ -3,6 +3,7 @@ package kube
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/util/retry"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
@@ -41,6 +43,11 @@ type Node struct {
 	Zone         string // from the label topology.kubernetes.io/zone
 	Version      string // the kubelet's version
 	MachineID    string // the host's /etc/machine-id
+	BootID       string `json:",omitempty"`
+	DrainedBy    string `json:",omitempty"` // value of DrainAnnotation
+
+	Labels map[string]string `json:"-"`
+	Taints []corev1.Taint    `json:"-"`
 }
 
 // Nodes lists all Nodes, sorted by name.
@@ -81,10 +88,47 @@ func (c *Cluster) Node(ctx context.Context, name string) (Node, error) {
 
 // AllowSyncerOn adds SyncerNodeLabel to a Node.
 func (c *Cluster) AllowSyncerOn(ctx context.Context, name string) error {
-	patch := []byte(`{"metadata":{"labels":{"` + SyncerNodeLabel + `":"true"}}}`)
-	_, err := c.Client.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	return c.patchNode(ctx, name, "labels", SyncerNodeLabel, "true")
+}
+
+// MarkNode is like MarkEtcdMember, for the Node of a worker.
+func (c *Cluster) MarkNode(ctx context.Context, name, by string) error {
+	return c.patchNode(ctx, name, "annotations", DrainAnnotation, by)
+}
+
+// patchNode sets one of a Node's labels or annotations. An empty value removes it.
+func (c *Cluster) patchNode(ctx context.Context, name, field, key, value string) error {
+	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{field: map[string]any{key: orNull(value)}}})
+	if err == nil {
+		_, err = c.Client.CoreV1().Nodes().Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{})
+	}
 	if err != nil {
-		return fmt.Errorf("labeling Node %s: %w", name, err)
+		return fmt.Errorf("changing the %s of Node %s: %w", field, name, err)
+	}
+	return nil
+}
+
+// orNull returns the value for a merge patch, in which null removes a field.
+func orNull(value string) any {
+	if value == "" {
+		return nil
+	}
+	return value
+}
+
+// UpdateNode changes a Node. If someone else does that at the same time, it calls change again.
+func (c *Cluster) UpdateNode(ctx context.Context, name string, change func(*corev1.Node)) error {
+	nodes := c.Client.CoreV1().Nodes()
+	err := retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		n, err := nodes.Get(ctx, name, metav1.GetOptions{})
+		if err == nil {
+			change(n)
+			_, err = nodes.Update(ctx, n, metav1.UpdateOptions{})
+		}
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("changing Node %s: %w", name, err)
 	}
 	return nil
 }
@@ -98,6 +142,10 @@ func NodeOf(n *corev1.Node) Node {
 		Zone:         n.Labels[corev1.LabelTopologyZone],
 		Version:      n.Status.NodeInfo.KubeletVersion,
 		MachineID:    n.Status.NodeInfo.MachineID,
+		BootID:       n.Status.NodeInfo.BootID,
+		DrainedBy:    drainedBy(n),
+		Labels:       n.Labels,
+		Taints:       n.Spec.Taints,
 	}
 	for _, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP {

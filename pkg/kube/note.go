@@ -97,6 +97,7 @@ func (c *Cluster) SetLastRemoved(ctx context.Context, name string) error {
 	return c.writeNoteEntries(ctx, map[string]string{lastRemovedKey: name})
 }
 
+// writeNoteEntries changes entries of the ConfigMap. An empty value removes one.
 func (c *Cluster) writeNoteEntries(ctx context.Context, entries map[string]string) error {
 	configMaps := c.ConfigMaps()
 	object, err := configMaps.Get(ctx, NoteName, metav1.GetOptions{})
@@ -114,6 +115,7 @@ func (c *Cluster) writeNoteEntries(ctx context.Context, entries map[string]strin
 			object.Data = map[string]string{}
 		}
 		maps.Copy(object.Data, entries)
+		maps.DeleteFunc(object.Data, func(_, value string) bool { return value == "" })
 		_, err = configMaps.Update(ctx, object, metav1.UpdateOptions{})
 	}
 	if err != nil {

@@ -108,11 +108,7 @@ func (c *Cluster) SyncerRenewal(ctx context.Context) (time.Time, error) {
 // MarkEtcdMember sets DrainAnnotation, so that the syncer drains the member's host. The value is the command or user
 // that wants this. An empty value removes the annotation. If the object no longer exists, that's not an error.
 func (c *Cluster) MarkEtcdMember(ctx context.Context, name, by string) error {
-	var value any
-	if by != "" {
-		value = by
-	}
-	return c.annotateEtcdMember(ctx, name, map[string]any{DrainAnnotation: value})
+	return c.annotateEtcdMember(ctx, name, map[string]any{DrainAnnotation: orNull(by)})
 }
 
 // drainedBy returns the value of DrainAnnotation. If the annotation is empty, it still counts, so the result is "true".

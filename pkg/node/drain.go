@@ -2,6 +2,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,8 @@ type Options struct {
 	DeleteEmptyDirData bool
 	DisableEviction    bool // delete pods instead of evicting them, which ignores PodDisruptionBudgets
 	PodSelector        string
-	SkipWait           int // if above 0, don't wait for pods that were deleted more than this many seconds ago
+	SkipWait           int           // if above 0, don't wait for pods that were deleted more than this many seconds ago
+	Timeout            time.Duration // if above 0, it replaces the argument of Drain
 }
 
 // Drainer drains one Node.
@@ -145,7 +147,7 @@ func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev
 
 // Drain evicts the pods, and waits until they're deleted.
 func (d *Drainer) Drain(ctx context.Context, timeout time.Duration) error {
-	helper := d.helper(ctx, timeout)
+	helper := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout))
 	list, errs := helper.GetPodsForDeletion(d.Name)
 	err := errors.Join(errs...)
 	if err == nil {

@@ -16,7 +16,10 @@ func newDefrag(o *Options) *cobra.Command {
 	return o.addChangeFlags(&cobra.Command{
 		Use:   "defrag",
 		Short: "Free unused space in the databases of all members",
-		Long:  "Free unused space in the databases of all members, one after another and the leader last.",
+		Long: `Free unused space in the databases of all members, one after another and the leader last.
+
+A member doesn't respond meanwhile. If more than 32 MiB are in use, the command first moves the controller's clients to
+the others. For that, it drains the controller in the load balancer, and restarts k0s.`,
 		Example: `  # Show the size of each database and how much of it is in use
   kubectl etcd-members defrag -f cluster.yaml --dry-run=client
 
@@ -33,6 +36,11 @@ func (o *Options) defrag(ctx context.Context) error {
 		return err
 	}
 	defer conn.close()
+	if blocksClients(c.Etcd) {
+		if done, err := o.defragOutOfService(ctx, c); done || err != nil {
+			return err
+		}
+	}
 	return o.perform(ctx, conn, c, action{
 		name:  "defragment etcd",
 		check: func(c clusterState) error { return etcd.CanDefragment(c.Etcd) },
@@ -43,12 +51,7 @@ func (o *Options) defrag(ctx context.Context) error {
 			if c.Etcd.Full() {
 				steps = append(steps, "delete the history of all keys, because the API server can't while etcd is full")
 			}
-			for _, m := range etcd.DefragmentOrder(c.Etcd) {
-				status := c.Etcd.Views[m.ID].Status
-				steps = append(steps, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize),
-					sizeText(status.DBInUse)))
-			}
-			return steps
+			return append(steps, defragPlan(c.Etcd)...)
 		},
 		run: func(ctx context.Context, c clusterState) error {
 			members := etcd.DefragmentOrder(c.Etcd)
@@ -66,6 +69,15 @@ func (o *Options) defrag(ctx context.Context) error {
 			return nil
 		},
 	})
+}
+
+func defragPlan(s etcd.State) []string {
+	var lines []string
+	for _, m := range etcd.DefragmentOrder(s) {
+		status := s.Views[m.ID].Status
+		lines = append(lines, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse)))
+	}
+	return lines
 }
 
 // recoveryTimeout is how long the cluster may take to become healthy after a member was defragmented.

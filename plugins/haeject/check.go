@@ -103,7 +103,7 @@ func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation) []e
 	problems := append(l.checkRemaining(op.ControlPlane, op.Snapshot), l.checkHost(ctx, op)...)
 	problems = append(problems, op.LoadBalancer.CheckRemoval(ctx)...)
 	servers := loadbalancer.With(op.ControlPlane.ReservedServers, l.stillServing()...)
-	return append(problems, op.LoadBalancer.CheckRunning(ctx, op.ControlPlane.CA(), servers)...)
+	return append(problems, op.LoadBalancer.CheckRunning(ctx, servers)...)
 }
 
 // judge returns the reasons why it isn't safe to remove the member now. upgrading is the result of checking for a k0s

@@ -41,7 +41,7 @@ func annotate(title string, cp *controlplane.ControlPlane, l *removal) step.Step
 				return "", err
 			case object == nil:
 				return "it has no EtcdMember", nil
-			case object.DrainedBy != "" && object.DrainedBy != annotatedBy:
+			case object.DrainedBy != "" && object.DrainedBy != annotatedBy && !health.OutOfService(object.DrainedBy):
 				return fmt.Sprintf("EtcdMember %s is already marked (%s=%s)", object.Name, kube.DrainAnnotation,
 					object.DrainedBy), nil
 			}

@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -72,6 +74,7 @@ func (o *Options) Complete() error {
 		}
 		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
 	}
+	o.UseDrainOptions(&o.DrainFlags)
 	o.NotAwaited = o.mayBeBroken
 	o.workers = o.Cluster.Cluster.Workers()
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
@@ -116,6 +119,12 @@ func (o *Options) Run(ctx context.Context) error {
 	}
 	if err != nil { // a finding says better why etcd doesn't work
 		return cmp.Or(op.Admit(ctx), err)
+	}
+	others := slices.DeleteFunc(health.InMaintenance(op.Snapshot), func(f health.Finding) bool {
+		return o.AllowUnhealthy || slices.Contains(f.Hosts, l.member.Argument())
+	})
+	if err := op.Preflight(ctx, others.Errors()); err != nil {
+		return err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return l.confirm(ctx, op.ControlPlane, confirmer)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -96,11 +97,11 @@ func check(ctx context.Context, op *operation.Operation,
 	k kubeconfig) (*machine.Release, *syncerinstall.Installation, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	op.TolerateWorkers()
-	problems := append(op.Problems(), op.CheckHosts()...)
+	problems := slices.Concat(op.BalancersInMaintenance(), op.Problems(), op.CheckHosts())
 	var release *machine.Release
 	var found []error
 	if cp.Seed != nil {
-		problems = append(problems, cp.CheckK0s()...)
+		problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx))
 		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
@@ -110,7 +111,7 @@ func check(ctx context.Context, op *operation.Operation,
 	var changes string
 	found = operation.CheckAll(
 		func() []error {
-			found := lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.ReservedServers))
+			found := lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.ReservedServers))
 			if len(cp.Controllers()) > 0 {
 				found = append(found, lb.CheckAddress(ctx, op.Hosts())...)
 			}
@@ -147,6 +148,7 @@ func describeDrift(ctx context.Context, op *operation.Operation) string {
 		own, _ := cp.WithAddresses(u.Controller.Config, u.Controller)
 		u.Ignore(own.Changes(u.Controller.Config, nil))
 	}
+	d.CompareNodes(op.Snapshot.Objects.Nodes)
 	return d.String()
 }
 

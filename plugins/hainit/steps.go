@@ -16,6 +16,7 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	return []step.Step{
 		machine.Prepare("Set hostnames and copy files", s, hosts),
+		controlplane.CopyFiles("Copy files from the other controllers", cp),
 		machine.RunHooks(`Run "before" hooks`, s, hosts, "before"),
 		step.Together("Install k0s and packages", machine.InstallK0s("", s, release), loadbalancer.Install(lb)),
 		loadbalancer.AllowHAProxy("Allow HAProxy in SELinux and firewalld", lb),

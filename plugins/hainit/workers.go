@@ -62,7 +62,7 @@ func joinWorker(ctx context.Context, s *machine.Settings, k *kube.Cluster, m *ma
 		return err
 	}
 	line.Update("waiting for its Node")
-	err := s.Await(ctx, m.Name()+" has a Node", func(ctx context.Context) error {
+	err := s.AwaitStart(ctx, m, m.Name()+" has a Node", func(ctx context.Context) error {
 		nodes, err := k.Nodes(ctx)
 		if err == nil && m.Node(nodes) == nil {
 			err = fmt.Errorf("there is no Node %q yet", m.NodeName())
@@ -70,7 +70,7 @@ func joinWorker(ctx context.Context, s *machine.Settings, k *kube.Cluster, m *ma
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%w: see `journalctl -u k0sworker` on %s", err, m.Conn.Name())
+		return err
 	}
 	m.Part = machine.Included // it should become ready now
 	line.Done("joined")

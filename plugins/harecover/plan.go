@@ -277,7 +277,7 @@ func (r *recovery) check(ctx context.Context, op *operation.Operation) []error {
 	for _, problem := range lb.Problems() {
 		op.Settings.Report.Warn(fmt.Sprintf("%v: it keeps its servers", problem))
 	}
-	return slices.Concat(problems, lb.CheckConfigured(), lb.Check(ctx, r.survivor.CA, nil, nil))
+	return slices.Concat(problems, lb.CheckConfigured(), lb.Check(ctx, nil, nil))
 }
 
 // checkLost tries again to connect to unreachable hosts, which may have booted while the user read the questions. If

@@ -133,6 +133,9 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation) []erro
 	cp.Seed.New = !cp.Seed.Installed() // an interrupted run may have only restored the CA
 	r.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine},
 		cp.File.Cluster.K0s, cp.Version())
+	if len(cp.Seed.Entry.Hooks.Before) == 0 { // a hook may create them
+		problems = append(problems, machine.Problems(cp.Seed.CheckFiles(ctx, r.config, cp.Seed.PlannedFiles()))...)
+	}
 	return append(problems, r.checkGone(ctx, op)...)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -51,20 +52,23 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	op.ControlPlane.Patience = o.Timeout
 	op.Inspect(ctx)
 	op.LoadBalancer.Locate(ctx, op.ControlPlane)
-	var compared *health.Settings
+	var d *drift.Drift
+	var unknown error
 	var comparing sync.WaitGroup
 	if o.File != "" {
-		comparing.Go(func() { compared = compare(ctx, op) })
+		comparing.Go(func() { d, unknown = drift.Compare(ctx, op.ControlPlane, op.Workers, parallel) })
 	}
 	s := op.Observe(ctx)
 	comparing.Wait()
-	s.Settings = compared
+	if d != nil {
+		d.CompareNodes(s.Objects.Nodes)
+		s.Settings = settingsOf(d, unknown)
+	}
 	return s, ctx.Err()
 }
 
-// compare compares the hosts with the cluster file.
-func compare(ctx context.Context, op *operation.Operation) *health.Settings {
-	d, err := drift.Compare(ctx, op.ControlPlane, op.Workers, parallel)
+// settingsOf converts the result of comparing the hosts with the cluster file.
+func settingsOf(d *drift.Drift, err error) *health.Settings {
 	settings := &health.Settings{Changes: d.String()}
 	for _, err := range machine.Problems(err) {
 		settings.Unknown = append(settings.Unknown, err.Error())
@@ -74,6 +78,11 @@ func compare(ctx context.Context, op *operation.Operation) *health.Settings {
 	}
 	for _, u := range drift.Changed(d.Hosts()) {
 		settings.Hosts = append(settings.Hosts, u.Observed().Name)
+	}
+	for _, n := range d.Nodes {
+		if name := n.Host.Observed().Name; !slices.Contains(settings.Hosts, name) {
+			settings.Hosts = append(settings.Hosts, name)
+		}
 	}
 	return settings
 }

@@ -21,7 +21,7 @@ import (
 
 // check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes
 // nothing.
-func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
+func check(ctx context.Context, op *operation.Operation, drain operation.DrainFlags) (*drift.Drift, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	lb.TolerateFailed(ctx)
 	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot),
@@ -32,6 +32,8 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
 	problems = append(problems, machine.Problems(err)...)
 	chooseWorkers(op, d)
+	d.CompareNodes(op.Snapshot.Objects.Nodes)
+	problems = slices.Concat(problems, checkDrains(ctx, op, d.Workers, drain), checkEncryption(ctx, cp, d.Controllers))
 	problems = append(problems, machine.Problems(machine.Each(ctx, drift.Changed(d.Hosts()), cp.Parallel,
 		func(ctx context.Context, u *drift.Update) error {
 			err := checkChanges(u)
@@ -45,7 +47,25 @@ func check(ctx context.Context, op *operation.Operation) (*drift.Drift, error) {
 		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields),
 			checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
 	}
+	if len(d.Controllers) > 0 {
+		to, _ := k0s.ParseVersion(d.Controllers[0].Upgrade) // for a local binary, stageK0s checks that
+		problems = append(problems, machine.Problems(checkNodeVersions(op, d, to))...)
+	}
 	return d, op.Preflight(ctx, problems)
+}
+
+// checkNodeVersions returns an error if a new version of the controllers is too new for a Node.
+func checkNodeVersions(op *operation.Operation, d *drift.Drift, to k0s.Version) error {
+	from, _ := k0s.ParseVersion(op.ControlPlane.Version())
+	return checkSkew(op.Snapshot.Objects.Nodes, upgraded(d.Hosts()), from, to, op.Options.Selection())
+}
+
+// checkFiles returns an error if a controller would lack a file that its new k0s.yaml names.
+func checkFiles(ctx context.Context, u *drift.Update) error {
+	if len(u.Entry.Hooks.BeforeUpgrade) > 0 { // they may create it
+		return nil
+	}
+	return u.Controller.CheckFiles(ctx, u.Config, u.PlannedFiles())
 }
 
 // checkChanges returns an error if a change isn't possible on a running host.
@@ -66,6 +86,8 @@ func checkChanges(u *drift.Update) error {
 		return errors.New("kubeletRootDir can't change on a running host: " + fix)
 	case u.Entry.RunsKubelet() && name != u.NodeName():
 		return fmt.Errorf("its Node can't be renamed from %s to %s: %s", name, u.NodeName(), fix)
+	case providerID(running.Args) != providerID(wanted.Args):
+		return errors.New("the provider ID of a Node can't change: " + fix)
 	case running.EnablesWorker() && !wanted.EnablesWorker():
 		return errors.New("it runs pods, so its role can't change to controller: " + fix)
 	case running.Disables(controlplane.Konnectivity) != wanted.Disables(controlplane.Konnectivity):
@@ -74,13 +96,23 @@ func checkChanges(u *drift.Update) error {
 	return checkFields(u.Fields)
 }
 
+func providerID(flags []string) string {
+	args, _ := config.KubeletArgs(flags)
+	for _, arg := range args {
+		if id, found := strings.CutPrefix(arg, "--provider-id="); found {
+			return id
+		}
+	}
+	return ""
+}
+
 // checkFields returns an error if a field changes that k0s only reads when it creates a cluster.
 func checkFields(changes []config.Change) error {
 	fixed := []string{
 		"spec.network.podCIDR", "spec.network.serviceCIDR", "spec.network.provider",
 		"spec.network.primaryAddressFamily", "spec.storage.type",
 		"spec.network.dualStack.enabled", "spec.network.dualStack.IPv6podCIDR", "spec.network.dualStack.IPv6serviceCIDR",
-		"spec.network.controlPlaneLoadBalancing.enabled",
+		"spec.network.controlPlaneLoadBalancing.enabled", "spec.api.ca.expiresAfter", "spec.storage.etcd.ca.expiresAfter",
 	}
 	for _, c := range changes {
 		if slices.Contains(fixed, c.Path) {
@@ -96,6 +128,9 @@ func checkUpgrade(u *drift.Update, to k0s.Version) error {
 	// The user can take back an upgrade that hasn't finished on this host.
 	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.FormerVersion) {
 		return err
+	}
+	if u.Controller == nil && !to.Before(from) { // a drained kubelet can skip minor versions
+		return nil
 	}
 	return k0s.CheckUpgrade(from, to)
 }

@@ -12,7 +12,7 @@ import (
 
 const commandName = "kubectl ha-update"
 
-const long = `Change k0s's version and settings on running hosts.
+const long = `Change k0s's version and settings, or reboot the hosts.
 
 Edit the cluster file, then run this command. It compares every host with the file: the k0s version and
 configuration, flags, environment variables and files. It first checks the new settings. Then it restarts k0s on one
@@ -23,7 +23,10 @@ If k0s doesn't work with the new settings, the host gets its former settings bac
 interrupt the command, run it again.
 
 The command also works if etcd is full, once you've raised quota-backend-bytes. With --restart, it also works if the
-certificates have expired.`
+certificates have expired.
+
+With --reboot, it reboots the controllers, the load balancers and the workers instead, or only the hosts that you name.
+It first moves each host's clients and pods to the others. For work by hand, --start-maintenance only does that part.`
 
 const example = `  # Apply the settings in cluster.yaml
   kubectl ha-update -f cluster.yaml
@@ -32,20 +35,33 @@ const example = `  # Apply the settings in cluster.yaml
   kubectl ha-update -f cluster.yaml --dry-run
 
   # Restart k0s on every controller, which renews its certificates and your kubeconfig
-  kubectl ha-update -f cluster.yaml --restart`
+  kubectl ha-update -f cluster.yaml --restart
+
+  # Install updates on all hosts, and reboot those that need it
+  kubectl ha-update -f cluster.yaml --reboot=if-needed --run 'apt-get update && apt-get -y upgrade'
+
+  # Reboot one host
+  kubectl ha-update -f cluster.yaml --reboot cp2
+
+  # Take a host out of service, and put it back later
+  kubectl ha-update -f cluster.yaml --start-maintenance cp2
+  kubectl ha-update -f cluster.yaml --end-maintenance cp2`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:           "kubectl-ha_update -f FILE",
+		Use:           "kubectl-ha_update -f FILE [--reboot [HOST...]]",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Change k0s's version and settings on running hosts",
+		Short:         "Change k0s's version and settings, or reboot the hosts",
 		Long:          long,
 		Example:       example,
 		SilenceErrors: true,
-		Args:          cli.NoArguments,
-		RunE:          func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		Args:          cobra.ArbitraryArgs,
+		RunE: func(command *cobra.Command, hosts []string) error {
+			o.Hosts = hosts
+			return operation.Execute(command, o)
+		},
 	}
 	cli.AddVersion(command)
 	o.addFlags(command.Flags())

@@ -2,6 +2,7 @@ package haupdate
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -35,7 +36,7 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 		return nil, nil
 	}
 	d, _ := drift.Compare(ctx, cp, nil, cp.Parallel) // the update reports the hosts that can't be compared
-	updates := slices.DeleteFunc(d.Controllers, func(u *drift.Update) bool {
+	updates := slices.DeleteFunc(slices.Clone(d.Controllers), func(u *drift.Update) bool {
 		u.Upgrade = "" // a new version needs a healthy control plane
 		u.Ignore(nil)
 		return !slices.Contains(names, u.Name()) || len(u.Changes) == 0 && u.Installed() && !restart
@@ -43,7 +44,8 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 	if len(updates) == 0 {
 		return nil, nil
 	}
-	if err := op.Preflight(ctx, machine.Problems(machine.Each(ctx, updates, cp.Parallel, checkRepair))); err != nil {
+	problems := machine.Problems(machine.Each(ctx, updates, cp.Parallel, checkRepair))
+	if err := op.Preflight(ctx, append(problems, checkEncryption(ctx, cp, d.Controllers)...)); err != nil {
 		return nil, err
 	}
 	cp.MarkVoters(s.Etcd.Members)
@@ -85,5 +87,5 @@ func checkRepair(ctx context.Context, u *drift.Update) error {
 			return err
 		}
 	}
-	return checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+	return errors.Join(checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs()), checkFiles(ctx, u))
 }

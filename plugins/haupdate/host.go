@@ -60,7 +60,7 @@ func (a *attempt) run(ctx context.Context, r *machine.Restart) error {
 	r.Change = step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
 	r.Await = append(r.Await, step.Step{Run: a.awaitNode})
 	err := r.Run(ctx, a.cp.Report)
-	if err == nil {
+	if a.Applied = err == nil; a.Applied {
 		a.line().Done("updated")
 	}
 	return err
@@ -118,22 +118,28 @@ func (a *attempt) write(ctx context.Context) error {
 	return a.K0s.Reinstall(ctx, a.Install)
 }
 
-// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status
-// from before the restart.
-const statusDelay = 2 * time.Second
-
 // awaitNode waits until the host's kubelet works again.
 func (a *attempt) awaitNode(ctx context.Context) error {
 	if a.awaited == "" {
 		return nil
 	}
-	k, err := a.cp.API(ctx)
+	a.line().Update("waiting for its Node")
+	return awaitNode(ctx, a.cp, a.Machine, a.awaited, func(n kube.Node) bool { return n.Ready || !a.node.Ready })
+}
+
+// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status
+// from before the restart.
+const statusDelay = 2 * time.Second
+
+// awaitNode waits until a host's kubelet has reported since its last start, and until its Node works.
+func awaitNode(ctx context.Context, cp *controlplane.ControlPlane, m *machine.Machine, name string,
+	works func(kube.Node) bool) error {
+	k, err := cp.API(ctx)
 	if err != nil {
 		return err
 	}
-	a.line().Update("waiting for its Node")
-	name, reported, lastMissing := a.awaited, newerThan(a.Restarted), time.Now()
-	return a.cp.AwaitK0s(ctx, a.Machine, "the Node of "+a.Name()+" is ready", func(ctx context.Context) error {
+	reported, lastMissing := newerThan(m.Restarted), time.Now()
+	return cp.AwaitK0s(ctx, m, "the Node of "+m.Name()+" is ready", func(ctx context.Context) error {
 		heartbeat, err := k.Heartbeat(ctx, name)
 		if err != nil || !reported(heartbeat) {
 			lastMissing = time.Now()
@@ -143,10 +149,15 @@ func (a *attempt) awaitNode(ctx context.Context) error {
 			return errors.New("its kubelet has just started")
 		}
 		n, err := k.Node(ctx, name)
-		if err == nil && a.node.Ready && !n.Ready {
-			err = errors.New(n.Problem)
+		switch {
+		case err != nil:
+			return err
+		case n.BootID != "" && n.BootID != m.Facts.BootID:
+			return errors.New("its kubelet hasn't reported since the host has booted")
+		case !works(n):
+			return errors.New(n.Problem)
 		}
-		return err
+		return nil
 	})
 }
 

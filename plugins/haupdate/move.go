@@ -103,7 +103,7 @@ func (r *relocation) check(ctx context.Context, op *operation.Operation) []error
 	cp.LeaveOut(members, wanted)
 	lb.TolerateFailed(ctx)
 	problems = slices.Concat(problems, cp.CheckHosts(lb.Config), lb.Problems(), lb.CheckConfigured())
-	return append(problems, lb.Check(ctx, cp.CA(), nil, nil)...)
+	return append(problems, lb.Check(ctx, nil, nil)...)
 }
 
 // chooseSeed prefers a controller that hasn't moved, if its etcd member has a quorum.

@@ -18,6 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -25,7 +26,10 @@ import (
 type Options struct {
 	operation.Options
 	operation.DrainFlags
+	rebootFlags
 	Restart bool // also restart controllers whose settings haven't changed
+
+	StartMaintenance, EndMaintenance string // a host
 
 	began time.Time // before the first repair
 }
@@ -39,15 +43,69 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddDrainFlags(flags)
 	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, "+
 		"which renews their certificates")
+	flags.StringVar(&o.Reboot, "reboot", "", "reboot the hosts instead: always, or if-needed")
+	flags.Lookup("reboot").NoOptDefVal = always
+	flags.StringVar(&o.Command, "run", "", "shell command to run as root on each host before its reboot")
+	flags.DurationVar(&o.BootTimeout, "boot-timeout", 20*time.Minute, "how long a host may take to reboot")
+	flags.StringVar(&o.StartMaintenance, "start-maintenance", "", "take this host out of service instead")
+	flags.StringVar(&o.EndMaintenance, "end-maintenance", "", "put this host back in service instead")
 	flags.StringArrayVar(&o.Kubeconfigs, "kubeconfig", nil,
 		"also renew the cluster's admin certificate in this file, besides ./kubeconfig and your default kubeconfig")
 }
 
 // Validate checks the flags.
-func (o *Options) Validate() error { return errors.Join(o.Options.Validate(), o.DrainFlags.Validate()) }
+func (o *Options) Validate() error {
+	var err error
+	tasks := []bool{o.Restart, o.Reboot != "", o.StartMaintenance != "", o.EndMaintenance != ""}
+	switch {
+	case len(slices.DeleteFunc(tasks, func(given bool) bool { return !given })) > 1:
+		err = errors.New("--restart, --reboot, --start-maintenance and --end-maintenance exclude each other: use one")
+	case o.Reboot == "" && len(o.Hosts) > 0:
+		err = fmt.Errorf("unexpected argument %q: only --reboot takes hosts, and -f FILE is the cluster file", o.Hosts[0])
+	case o.Reboot == "" && o.Command != "":
+		err = errors.New("--run only works with --reboot or --reboot=if-needed")
+	case !slices.Contains([]string{"", always, ifNeeded}, o.Reboot):
+		err = fmt.Errorf("--reboot=%s: must be %s or %s; put a space before the name of a host", o.Reboot, always, ifNeeded)
+	case slices.Contains(o.Hosts, ifNeeded):
+		err = errors.New("write --reboot=if-needed with an equals sign")
+	case o.BootTimeout <= 0:
+		err = fmt.Errorf("--boot-timeout=%s: must be greater than 0", o.BootTimeout)
+	}
+	return errors.Join(o.Options.Validate(), o.DrainFlags.Validate(), err)
+}
 
-// Run runs the command. After a repair, it starts again with the new state of the hosts.
+// Complete reads the cluster file.
+func (o *Options) Complete() error {
+	if err := o.Options.Complete(); err != nil {
+		return err
+	}
+	o.UseDrainOptions(&o.DrainFlags)
+	return nil
+}
+
+// Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
+	var task func(context.Context, *operation.Operation) error
+	switch {
+	case o.Reboot != "":
+		task = o.reboot
+	case o.StartMaintenance != "":
+		task = o.startMaintenance
+	case o.EndMaintenance != "":
+		task = o.endMaintenance
+	default:
+		return o.repairAndUpdate(ctx)
+	}
+	op, err := o.Connect(ctx, commandName)
+	if err != nil {
+		return err
+	}
+	defer op.Close()
+	return task(ctx, op)
+}
+
+// repairAndUpdate applies the cluster file. After a repair, it starts again with the new state of the hosts.
+func (o *Options) repairAndUpdate(ctx context.Context) error {
 	o.began = time.Now()
 	var done []*repair
 	for {
@@ -96,7 +154,7 @@ func ask(op *operation.Operation, plan string) func(context.Context, *cli.Confir
 
 // update applies the cluster file to a control plane that needs no repair.
 func (o *Options) update(ctx context.Context, op *operation.Operation, repairs []*repair) error {
-	d, err := check(ctx, op)
+	d, err := check(ctx, op, o.DrainFlags)
 	if err != nil {
 		return err
 	}
@@ -108,7 +166,14 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	if d.String() == "" && len(admins) == 0 && len(repairs) == 0 {
 		fmt.Fprintf(o.Out, "Nothing to change on %s.\n", cli.Count(len(d.Hosts()), "host"))
 		op.ReleaseLeftoverLease(ctx)
-		return nil
+		return op.Failures()
+	}
+	affected := drift.Changed(d.Controllers)
+	if len(d.Dynamic.Fields) > 0 {
+		affected = d.Controllers
+	}
+	if err := op.Preflight(ctx, machine.Problems(machine.Each(ctx, affected, o.Parallel, checkFiles))); err != nil {
+		return err
 	}
 	release, err := plan(ctx, op, d)
 	if err != nil {
@@ -163,13 +228,16 @@ func consequences(d *drift.Drift, lb loadbalancer.Kind, drain operation.DrainFla
 	default:
 		text = each + ", while clients use the others.\n"
 	}
+	if slices.ContainsFunc(d.Nodes, (*drift.NodeUpdate).Evicts) {
+		text += "A NoExecute taint evicts pods at once, regardless of PodDisruptionBudgets.\n"
+	}
 	if len(drift.Changed(d.Workers)) == 0 {
 		return text
 	}
-	pods := "Their pods keep running."
+	pods := "Their pods keep running.\n"
 	if !drain.SkipDrain && len(upgraded(d.Workers)) > 0 {
-		pods = "For a new version, it drains their Nodes first."
+		pods = "For a new version, it drains their Nodes first.\n" + drain.Losses()
 	}
-	return text + fmt.Sprintf("The command restarts k0s on %s at a time. %s\n",
+	return text + fmt.Sprintf("The command restarts k0s on %s at a time. %s",
 		cli.Count(batchSize(len(d.Workers)), "worker"), pods)
 }

@@ -2,15 +2,16 @@ package haupdate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
+	"path"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -42,13 +43,13 @@ func plan(ctx context.Context, op *operation.Operation, d *drift.Drift) (*machin
 
 // stageK0s copies the new k0s binary to the hosts, and checks the new settings with it. k0s still runs with the old
 // ones.
-func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift, release *machine.Release) step.Step {
-	hosts := upgraded(d.Hosts())
+func stageK0s(title string, op *operation.Operation, d *drift.Drift, release *machine.Release) step.Step {
+	cp, hosts := op.ControlPlane, upgraded(d.Hosts())
 	return step.Step{
 		ID:    "stage-k0s",
 		Title: title,
 		Skip:  step.SkipIfNone(func() []*drift.Update { return hosts }, "the version stays the same"),
-		Run:   func(ctx context.Context) error { return stage(ctx, cp, d, release) },
+		Run:   func(ctx context.Context) error { return stage(ctx, op, d, release) },
 		Undo: func(ctx context.Context) error {
 			return machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, u *drift.Update) error {
 				_, _ = u.Conn.Output(ctx, shell.Exec("rm", "-f", u.NewBinary()), nil) // the file only wastes space
@@ -58,7 +59,8 @@ func stageK0s(title string, cp *controlplane.ControlPlane, d *drift.Drift, relea
 	}
 }
 
-func stage(ctx context.Context, cp *controlplane.ControlPlane, d *drift.Drift, release *machine.Release) error {
+func stage(ctx context.Context, op *operation.Operation, d *drift.Drift, release *machine.Release) error {
+	cp := op.ControlPlane
 	versions := make([]k0s.Version, len(d.Controllers))
 	err := each(ctx, cp.Settings, d.Controllers, func(ctx context.Context, u *drift.Update) (err error) {
 		versions[slices.Index(d.Controllers, u)], err = stageOn(ctx, cp.Settings, release, u)
@@ -71,13 +73,76 @@ func stage(ctx context.Context, cp *controlplane.ControlPlane, d *drift.Drift, r
 		return cli.Refuse("the controllers would run k0s %s and %s: use the same version for all of them", versions[0],
 			versions[1])
 	}
-	return each(ctx, cp.Settings, upgraded(d.Workers), func(ctx context.Context, u *drift.Update) error {
+	err = each(ctx, cp.Settings, upgraded(d.Workers), func(ctx context.Context, u *drift.Update) error {
 		version, err := stageOn(ctx, cp.Settings, release, u)
 		if err == nil && versions[0].Before(version) {
 			err = fmt.Errorf("k0s %s is newer than the controllers' %s: upgrade them, too", version, versions[0])
 		}
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	staged := machine.Filter(upgraded(d.Hosts()), func(u *drift.Update) bool { return u.Works() })
+	err = errors.Join(checkNodeVersions(op, d, versions[0]), machine.Each(ctx, staged, cp.Parallel, checkSystem))
+	if err != nil {
+		return cli.Refuse("%w", err)
+	}
+	return nil
+}
+
+// checkSystem returns an error if the new k0s rejects something on the host that the running one accepts. Files that
+// this update replaces don't count.
+func checkSystem(ctx context.Context, u *drift.Update) error {
+	staged := *u.K0s
+	staged.Binary = u.NewBinary()
+	rejections, err := staged.Rejections(ctx, u.Entry.IsController(), u.Entry.RunsKubelet())
+	if err != nil || len(rejections) == 0 {
+		return err
+	}
+	known, err := u.K0s.Rejections(ctx, u.Entry.IsController(), u.Entry.RunsKubelet())
+	for _, r := range rejections {
+		isKnown := slices.ContainsFunc(known, func(old k0s.Rejection) bool { return old.Name == r.Name })
+		if !isKnown && !slices.Contains(machine.Paths(u.Files), r.Subject) {
+			err = errors.Join(err, fmt.Errorf("the new k0s rejects this host: %w: correct that. To replace a file during "+
+				"the upgrade, add it to the host's files in the cluster file", r))
+		}
+	}
+	return err
+}
+
+// copyBundles copies image bundles to all hosts, and imports them. The first controller with a new version already
+// starts new pods everywhere.
+func copyBundles(title string, s *machine.Settings, hosts []*drift.Update) step.Step {
+	bundles := func(u *drift.Update) []machine.Copy {
+		images := path.Join(u.Entry.DataDirOrDefault(), "images")
+		return machine.Filter(u.Files, func(c machine.Copy) bool { return path.Dir(c.Path) == images })
+	}
+	due := func() []*drift.Update {
+		return machine.Filter(hosts, func(u *drift.Update) bool { return len(bundles(u)) > 0 })
+	}
+	return step.Step{
+		ID:    "copy-bundles",
+		Title: title,
+		Skip:  step.SkipIfNone(due, "there are no new ones"),
+		Run: func(ctx context.Context) error {
+			return each(ctx, s, due(), func(ctx context.Context, u *drift.Update) error {
+				for _, bundle := range bundles(u) {
+					if err := u.PutFile(ctx, s, bundle.Entry); err != nil {
+						return err
+					}
+					if u.Entry.RunsKubelet() && u.Active() {
+						s.Report.Host(u.Name()).Update("importing images")
+						if err := u.K0s.ImportImages(ctx, bundle.Path); err != nil { // k0s tries that, too
+							s.Report.Warn(u.At(err).Error())
+						}
+					}
+					u.Files = slices.DeleteFunc(u.Files, func(c machine.Copy) bool { return c.Path == bundle.Path })
+				}
+				return nil
+			})
+		},
+	}
 }
 
 // stageOn returns the version that the host runs after the update.

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -34,7 +35,8 @@ func TestCheckChanges(t *testing.T) {
 		refused string
 	}{
 		"next minor version":      {func(u *drift.Update) { u.Upgrade = "v1.36.3+k0s.2" }, ""},
-		"skipped minor version":   {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, "v1.36"},
+		"skipped minor version":   {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, ""},
+		"skipped on a controller": {func(u *drift.Update) { u.Upgrade, u.Controller = "v1.37.0+k0s.0", &controlplane.Controller{} }, "v1.36"},
 		"downgrade":               {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
 		"upgrade taken back":      {goBack("v1.35.5+k0s.0", "v1.35.5+k0s.0"), ""},
 		"back to another version": {goBack("v1.35.4+k0s.0", "v1.35.5+k0s.0"), "downgrade"},

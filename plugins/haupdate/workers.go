@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -21,8 +22,10 @@ func chooseWorkers(op *operation.Operation, d *drift.Drift) {
 	skip := func(problem error) {
 		op.Settings.Report.Warn(fmt.Sprintf("%v: continuing without this worker", problem))
 	}
+	op.WarnOfMaintenance()
 	for _, m := range op.Workers {
 		switch {
+		case m.Part == machine.Ignored:
 		case !m.Inspected:
 			skip(m.Problem)
 		case m.New:
@@ -33,6 +36,11 @@ func chooseWorkers(op *operation.Operation, d *drift.Drift) {
 	d.Workers = slices.DeleteFunc(d.Workers, func(u *drift.Update) bool {
 		if !u.Starts() && !u.Service.Interrupted { // someone may be working on the host
 			op.Settings.ContinueWithout(u.Machine, errors.New("k0s isn't running"))
+		}
+		if to, err := k0s.ParseVersion(u.Upgrade); err == nil { // one worker mustn't block all other hosts
+			if err := checkUpgrade(u, to); err != nil {
+				op.Settings.ContinueWithout(u.Machine, err)
+			}
 		}
 		return !u.Works()
 	})
@@ -52,7 +60,7 @@ func changesWorkerConfig(d *drift.Drift) bool {
 	}
 	return slices.ContainsFunc(fields, func(c config.Change) bool {
 		return slices.ContainsFunc([]string{"spec.workerProfiles", "spec.featureGates",
-			"spec.network.nodeLocalLoadBalancing", "spec.images.pause"},
+			"spec.network.nodeLocalLoadBalancing", "spec.images.pause", "spec.network.clusterDomain"},
 			func(prefix string) bool { return strings.HasPrefix(c.Path, prefix) })
 	})
 }
@@ -124,7 +132,7 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 	if a.node.Name != "" {
 		// Even without a drain, an interrupted run may have left the Node cordoned.
 		drain := controlplane.DrainNode("draining its Node", cp, a.node.Name, flags.Drain)
-		if a.Upgrade == "" || !a.node.Ready || len(a.Service.Args) == 0 || flags.SkipDrain {
+		if !needsDrain(a.Update, a.node, flags) {
 			drain.Title, drain.Run = "", func(context.Context) error { return nil }
 		}
 		restart.Pause = drain

@@ -14,6 +14,7 @@ import (
 	"sigs.k8s.io/kustomize/api/types"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/encryption"
 )
 
 // TestDocumentedYAML parses all YAML examples in the documentation. It parses cluster files and parts of them like the commands
@@ -106,6 +107,9 @@ func readExample(text, whole string) error {
 		return err
 	}
 	switch first := documents[0]; {
+	case first["kind"] == "EncryptionConfiguration":
+		_, err := encryption.Parse([]byte(text))
+		return err
 	case first["kind"] == config.KindCluster:
 		return readClusterFile(text)
 	case isPart(first):

@@ -40,7 +40,7 @@ func TestBenchUpdate(t *testing.T) {
 	defer func() { t.Log(table.String()) }()
 	measure("nothing", 300, 0, func(int) {})
 	measure("a typo", 0, 3, func(int) { s.writeAPIArguments("event-tttl: 2h") })
-	measure("a missing file", 10_000, 1, func(int) { s.writeAPIArguments("audit-policy-file: /missing.yaml") })
+	measure("an invalid file", 10_000, 1, func(int) { s.writeAPIArguments("audit-policy-file: /etc/issue") })
 	measure("a flag", 20_000, 0, func(round int) { s.writeAPIArguments(fmt.Sprintf("event-ttl: %dh", round)) })
 	current := k0sExecutable
 	measure("another k0s", 20_000, 0, func(int) {

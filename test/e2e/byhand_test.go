@@ -129,8 +129,12 @@ type load struct {
 
 // newLoad calls ask 20 times per second, until end is called. Slow calls run in parallel.
 func newLoad(t *testing.T, ask func(ctx context.Context) error) *load {
+	return newLoadEvery(t, 50*time.Millisecond, ask)
+}
+
+func newLoadEvery(t *testing.T, interval time.Duration, ask func(ctx context.Context) error) *load {
 	l := &load{stop: make(chan struct{})}
-	ticker := time.NewTicker(50 * time.Millisecond)
+	ticker := time.NewTicker(interval)
 	l.done.Go(func() {
 		defer ticker.Stop()
 		for {

@@ -67,6 +67,7 @@ var operations = []operation{
 		r.editFile("event-ttl: 1h", "event-ttl: 1h1s") // Go adds up the seconds
 		return command{plugin: haUpdate, args: []string{"--yes"}, takes: time.Minute, stops: 1}
 	}},
+	{name: "ha-update --reboot", from: 3, to: 5, prepare: (*round).rebooting, notWith: hostFaults},
 	{name: "ha-backup", from: 3, to: 5, prepare: always(backingUp)},
 	{name: "etcd-members", from: 3, to: 5, prepare: func(r *round) command {
 		return command{plugin: etcdMembers, takes: 3 * time.Second, stops: 1, args: pick(r.random, [][]string{
@@ -116,6 +117,21 @@ func (r *round) replacing(name string) command {
 	c, joiner := ejecting(name), r.spare()
 	c.args, c.joining, c.takes = append(c.args, "--replace-with", r.target(joiner)), []string{joiner}, 50*time.Second
 	return c
+}
+
+// rebooting reboots two controllers and the load balancer that doesn't have the virtual address.
+func (r *round) rebooting() command {
+	first := pick(r.random, r.members)
+	hosts := []string{first, pick(r.random, without(r.members, first)), without(balancers, r.activeBalancer())[0]}
+	before := r.bootIDs(hosts...)
+	check := func() {
+		for name, id := range r.bootIDs(hosts...) {
+			if id == before[name] {
+				r.t.Errorf("broken rule: a command does what it says: %s hasn't rebooted", name)
+			}
+		}
+	}
+	return command{plugin: haUpdate, args: append([]string{"--yes", "--reboot"}, hosts...), takes: time.Minute, stops: 1, then: check}
 }
 
 // removingLearner adds a learner that never starts, like a failed join.

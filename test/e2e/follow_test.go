@@ -90,7 +90,7 @@ func (s *site) signal(process *os.Process, signal os.Signal) {
 // nothing to do, and those for backups, the syncer and k0s's own load balancing.
 func (s *site) killedEverywhere(plugin string, idle []string, args ...string) result {
 	s.t.Helper()
-	idle = append(idle, "schedule-backups", "remove-backups", "update-peers", "label-nodes", "renew-kubeconfig")
+	idle = append(idle, "schedule-backups", "remove-backups", "update-peers", "label-nodes", "renew-kubeconfig", "copy-files")
 	var killed []string
 	ids := runbook{}
 	for {

@@ -23,8 +23,8 @@ func addressIncidents() []incident {
 			name: "a join stopped because the API server can't start", finding: health.JoinUnfinished, otherwise: true,
 			cause: func(s *site) {
 				s.eject(0, guide[2], "--yes", "--skip-snapshot")
-				s.joinWithoutFile(guide[2])
-				s.says(s.status(1, "-f", s.path("cluster.yaml")), missingFile)
+				s.joinWithUnreadableFile(guide[2])
+				s.says(s.status(1, "-f", s.path("cluster.yaml")), unreadableFile)
 			},
 			then: func(s *site) {
 				s.checkClean(guide[2])

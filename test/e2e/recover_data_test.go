@@ -185,10 +185,10 @@ func TestUpdateFaultsNewerEtcd(t *testing.T) {
 	s.createObject("before")
 	keys := s.objectKeys(name)
 
-	const wrong = "scheduler: {extraArgs: {config: /missing.yaml}}\n        telemetry:"
+	const wrong = "scheduler: {extraArgs: {config: /etc/shadow}}\n        telemetry:"
 	s.editFile(k0sExecutable, newer)
 	s.editFile("telemetry:", wrong)
-	s.says(s.update(1), "/missing.yaml", "keeps the new k0s")
+	s.says(s.update(1), "/etc/shadow", "keeps the new k0s")
 	s.eventually("the API works", s.writes)
 	s.editFile(wrong, "telemetry:")
 	s.update(0)
@@ -204,16 +204,16 @@ func TestUpdateFaultsNewerEtcd(t *testing.T) {
 func TestUpdateFaultsNewerEtcdInterrupted(t *testing.T) {
 	newer, name := newerEtcd(t), guide[0]
 	s := newSite(t, name, loadBalancer)
-	s.sh(name, "touch /former.csv")
+	s.sh(name, `touch /former.csv; echo '"' >/invalid.csv`)
 	s.write(clusterFile{members: controller(name)})
 	s.editFile("api: {", "api: {extraArgs: {token-auth-file: /former.csv}, ")
 	s.mustInit()
 
 	s.editFile(k0sExecutable, newer)
-	s.editFile("/former.csv", "/missing.csv")
+	s.editFile("/former.csv", "/invalid.csv")
 	s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
 	s.sh(name, "rm /former.csv")
-	s.editFile("extraArgs: {token-auth-file: /missing.csv}, ", "")
+	s.editFile("extraArgs: {token-auth-file: /invalid.csv}, ", "")
 	s.says(s.update(0), "trying the settings in the cluster file")
 	s.checkUpdated()
 }

@@ -60,12 +60,12 @@ func (s *site) updateKilled() {
 }
 
 func (s *site) updateKilledGoingBack() {
-	const wrong = "api: {extraArgs: {audit-policy-file: /missing.yaml}, "
+	const wrong = "api: {extraArgs: {audit-policy-file: /etc/issue}, "
 	s.editFile("api: {", wrong)
 	s.underLoad(func() {
 		s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
 		s.killedAt("update-controllers: restarting with", haUpdate, "--yes")
-		s.says(s.update(1), "/missing.yaml")
+		s.says(s.update(1), "/etc/issue")
 	})
 	s.editFile(wrong, "api: {")
 }
@@ -149,8 +149,8 @@ func (s *site) updateWithBrokenBinary() {
 }
 
 func (s *site) updateWithBrokenScheduler() {
-	const wrong = "scheduler: {extraArgs: {config: /missing-scheduler.yaml}}\n        telemetry:"
+	const wrong = "scheduler: {extraArgs: {config: /etc/shadow}}\n        telemetry:"
 	s.editFile("telemetry:", wrong)
-	s.says(s.update(1), "/missing-scheduler.yaml")
+	s.says(s.update(1), "/etc/shadow")
 	s.editFile(wrong, "telemetry:")
 }

@@ -56,6 +56,8 @@ func TestUpdate(t *testing.T) {
 	if r := s.update(3); !strings.Contains(r.stderr, "unknown flag: --event-tttl") {
 		t.Error("the error must name the unknown flag")
 	}
+	s.writeAPIArguments("audit-policy-file: /missing.yaml")
+	s.says(s.update(3), "/missing.yaml")
 	if after := s.apiServers(); !slices.Equal(after, before) {
 		t.Errorf("nothing may restart if the settings are the same or wrong: before\n%q\nafter\n%q", before, after)
 	}
@@ -71,15 +73,15 @@ func TestUpdate(t *testing.T) {
 		}
 	}
 
-	s.writeAPIArguments("event-ttl: 2h, audit-policy-file: /missing.yaml") // the API server only notices that when it starts
+	s.writeAPIArguments("event-ttl: 2h, audit-policy-file: /etc/issue") // the API server only notices that when it starts
 	s.underLoad(func() {
-		if r := s.update(1); !strings.Contains(r.stderr, "/missing.yaml") || !strings.Contains(r.stderr, "former settings again") {
+		if r := s.update(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "former settings again") {
 			t.Error("the error must contain the cause, and say that the controller uses its former settings again")
 		}
 	})
 	restarted := 0
 	for i, process := range s.apiServers() {
-		if strings.Contains(process, "/missing.yaml") {
+		if strings.Contains(process, "/etc/issue") {
 			t.Errorf("an API server still has the wrong setting: %s", process)
 		}
 		if process != changed[i] {

@@ -48,7 +48,7 @@ func TestWorkers(t *testing.T) {
 		s.checkUpdated(all...)
 	})
 	run("the only controller is down after an interruption", func(s *site) {
-		s.editFile("api: {", "api: {extraArgs: {audit-policy-file: /missing.yaml}, ")
+		s.editFile("api: {", "api: {extraArgs: {audit-policy-file: /etc/issue}, ")
 		s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
 		s.write(file)
 		s.update(0)
@@ -70,13 +70,14 @@ func TestWorkers(t *testing.T) {
 	run("new binary", func(s *site) {
 		allow := s.protectedPod(first)
 		s.editFile(k0sExecutable, s.otherK0s(k0sExecutable))
+		s.says(s.update(3, "--dry-run"), "default/protected", "--force")
 		before := s.sh(first, "systemctl show -p MainPID k0sworker")
 		s.killedAt("update-workers: Cannot evict", haUpdate, "--yes", "--force")
 		s.says(s.update(1, "--force", "--timeout=40s"), "disruption budget")
 		if s.sh(first, "systemctl show -p MainPID k0sworker") != before {
 			s.t.Error("k0s was restarted on a Node that isn't drained")
 		}
-		if r := s.update(0, "--dry-run"); strings.Contains(r.stdout, second) {
+		if r := s.update(0, "--dry-run", "--force"); strings.Contains(r.stdout, second) {
 			s.t.Error("the other workers must be updated")
 		}
 		s.checkSchedulable()
@@ -110,9 +111,8 @@ func TestWorkers(t *testing.T) {
 func (s *site) protectedPod(node string) (allow func()) {
 	client, ctx := s.api().Client, s.t.Context()
 	meta := metav1.ObjectMeta{Name: "protected", Labels: map[string]string{"app": "protected"}}
-	image := s.sh(node, `grep -rhoE '[a-z./0-9]+/pause:[0-9.-]+' /run/k0s/*.toml /etc/k0s 2>/dev/null | head -n 1`)
 	_, err := client.CoreV1().Pods("default").Create(ctx, &corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{
-		NodeName: node, Containers: []corev1.Container{{Name: "pause", Image: cmp.Or(image, "pause")}},
+		NodeName: node, Containers: []corev1.Container{{Name: "pause", Image: s.pauseImage(node)}},
 	}}, metav1.CreateOptions{})
 	s.must(err)
 	budgets := client.PolicyV1().PodDisruptionBudgets("default")
@@ -122,6 +122,12 @@ func (s *site) protectedPod(node string) (allow func()) {
 	s.must(err)
 	s.awaitCommand(guide[0], "k0s kubectl get pod protected | grep Running")
 	return func() { s.must(budgets.Delete(ctx, meta.Name, metav1.DeleteOptions{})) }
+}
+
+// pauseImage returns the name of an image that every Node has.
+func (s *site) pauseImage(node string) string {
+	image := s.sh(node, `grep -rhoE '[a-z./0-9]+/pause:[0-9.-]+' /run/k0s/*.toml /etc/k0s 2>/dev/null | head -n 1`)
+	return cmp.Or(image, "pause")
 }
 
 func (s *site) checkSchedulable() {

@@ -27,11 +27,16 @@ func thisMachine() string {
 	if err != nil {
 		name = "unknown"
 	}
-	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
+	if BootID() == "" {
 		return name
 	}
-	return fmt.Sprintf("%s, boot %s", name, strings.TrimSpace(string(boot)))
+	return fmt.Sprintf("%s, boot %s", name, BootID())
+}
+
+// BootID returns this machine's boot ID. Only Linux has one; elsewhere, it's empty.
+func BootID() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return strings.TrimSpace(string(id))
 }
 
 // Abandoned reports whether a lock's holder was a process on this machine that no longer runs. It returns false if it

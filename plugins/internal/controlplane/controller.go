@@ -36,6 +36,8 @@ type Controller struct {
 	newcomer  bool       // it joins as a new member, with a token
 	member    uint64     // ID of its etcd member, from etcd or its files; 0 until then
 
+	borrowed []*config.UploadFile // that it needs from the members; set by CheckFiles
+
 	connect Connectors
 	api     lazy[*apiClient]
 	etcd    lazy[Etcd]
@@ -190,20 +192,6 @@ func (m *Controller) up(ctx context.Context) error {
 		m.status = func() *k0s.Status { return status }
 	}
 	return err
-}
-
-// explain adds the last error in k0s's log to an error of a host that doesn't become ready.
-func (m *Controller) explain(ctx context.Context, err error) error {
-	if errors.Is(err, host.ErrDisconnected) {
-		return err // k0s isn't the cause, and it may be another host's connection
-	}
-	ctx, cancel := context.WithTimeout(ctx, machine.DialTimeout)
-	defer cancel()
-	last := m.K0s.LastError(ctx)
-	if last != "" {
-		last = "; its last error: " + last
-	}
-	return fmt.Errorf("%w%s: see `journalctl -u k0scontroller` on %s", err, last, m.Conn.Name())
 }
 
 // addresses returns the addresses at which other hosts may reach this one. If the host is unreachable, that's only the

@@ -252,7 +252,7 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 		return m.At(err)
 	}
 	line.Update("joining etcd")
-	err := cp.Await(ctx, m.Name()+" is an etcd voter", func(ctx context.Context) error {
+	err := cp.AwaitStart(ctx, m.Machine, m.Name()+" is an etcd voter", func(ctx context.Context) error {
 		member, err := cp.memberOf(ctx, m)
 		switch {
 		case err != nil:
@@ -265,7 +265,7 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 		return nil
 	})
 	if err != nil {
-		return m.explain(ctx, err)
+		return err
 	}
 	m.Voter = true
 	line.Update("waiting for its API server")

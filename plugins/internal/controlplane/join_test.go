@@ -438,7 +438,8 @@ func TestAbandonRemovesLearnerOfUnreachableHost(t *testing.T) {
 
 func TestLostConnectionIsNotBlamedOnK0s(t *testing.T) {
 	_, cluster, _ := joinWorld(t)
-	if err := cluster.Controllers()[1].explain(t.Context(), host.ErrDisconnected); strings.Contains(err.Error(), "journalctl") {
+	lost := func(context.Context) error { return host.ErrDisconnected }
+	if err := cluster.AwaitStart(t.Context(), cluster.Controllers()[1].Machine, "it's ready", lost); strings.Contains(err.Error(), "journalctl") {
 		t.Errorf("got %v", err)
 	}
 }

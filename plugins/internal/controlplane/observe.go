@@ -123,7 +123,7 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 	state, err := m.K0s.State(ctx, cli.LockPath)
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))
-	c.Uptime, c.Disabled, c.LockedBy, c.Certificates = state.Uptime, state.Disabled, state.LockedBy, state.Certificates
+	c.Uptime, c.LockedBy, c.Certificates = state.Uptime, state.LockedBy, state.Certificates
 	c.Disk, c.Unfinished = cmp.Or(state.Disk, c.Disk), recordOf(m.Note, state.Updating)
 	return c
 }

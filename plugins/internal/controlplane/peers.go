@@ -160,9 +160,9 @@ func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 	return nil
 }
 
-// releaseAddress lets another controller have the virtual address of k0s's own load balancing, because k0s is about to
+// ReleaseAddress lets another controller have the virtual address of k0s's own load balancing, because k0s is about to
 // stop.
-func (m *Controller) releaseAddress(ctx context.Context) error {
+func (m *Controller) ReleaseAddress(ctx context.Context) error {
 	if m.Config == nil || !m.Config.CPLB() {
 		return nil
 	}
@@ -172,7 +172,7 @@ func (m *Controller) releaseAddress(ctx context.Context) error {
 // Stop stops k0s if it was installed when the host was inspected.
 func (m *Controller) Stop(ctx context.Context) error {
 	if m.Installed() {
-		if err := m.releaseAddress(ctx); err != nil {
+		if err := m.ReleaseAddress(ctx); err != nil {
 			return err
 		}
 	}
@@ -225,4 +225,18 @@ func (cp *ControlPlane) HoldersAmong(ctx context.Context, controllers []*Control
 		}
 	}
 	return holders
+}
+
+// ReclaimAddress restarts k0s if it has kept running after ReleaseAddress. Until then, it couldn't get the address.
+func (cp *ControlPlane) ReclaimAddress(m *Controller) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		if !m.Config.CPLB() {
+			return nil
+		}
+		missing, err := m.Missing(ctx, k0s.KeepalivedConfig)
+		if err != nil || len(missing) == 0 {
+			return m.At(err)
+		}
+		return cp.Restart(m, step.Step{}, step.Step{}).Run(ctx, cp.Report)
+	}}
 }

@@ -24,17 +24,25 @@ const (
 // pause and change. Both can be empty.
 func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine.Restart {
 	r := cp.RestartBroken(m, change)
-	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, readyTimeout, (*Controller).Ready) }
+	r.Check = func(ctx context.Context) error { return cp.CheckOthers(ctx, m) }
 	r.Pause = step.Step{Title: "draining its traffic", Run: pause.Run, Undo: pause.Undo}
-	r.HandOver = func(ctx context.Context) error {
-		successor, err := cp.moveLeader(ctx, m)
-		if err == nil && successor != nil && cp.Seed == m {
-			cp.SetSeed(successor)
-		}
-		return err
-	}
-	r.Await = append(r.Await, cp.awaitComponents(m))
+	r.HandOver = func(ctx context.Context) error { return cp.HandOver(ctx, m) }
+	r.Await = append(r.Await, cp.AwaitComponents(m))
 	return r
+}
+
+// CheckOthers returns a cli.RefusedError unless the other controllers can serve the clients without this one.
+func (cp *ControlPlane) CheckOthers(ctx context.Context, m *Controller) error {
+	return cp.awaitOthers(ctx, m, readyTimeout, (*Controller).Ready)
+}
+
+// HandOver makes sure that the controller is neither etcd's leader nor the seed, if there's another healthy one.
+func (cp *ControlPlane) HandOver(ctx context.Context, m *Controller) error {
+	successor, err := cp.moveLeader(ctx, m)
+	if err == nil && successor != nil && cp.Seed == m {
+		cp.SetSeed(successor)
+	}
+	return err
 }
 
 // RestartMember returns a restart that only protects etcd's quorum. It's for a full etcd, with which k0s starts its
@@ -120,7 +128,7 @@ func (cp *ControlPlane) awaitOthers(ctx context.Context, m *Controller, limit ti
 		})
 	})
 	if err != nil {
-		return cli.Refuse("refused to restart k0s on %s, because another controller is unhealthy: %w: "+
+		return cli.Refuse("refused to stop k0s on %s, because another controller is unhealthy: %w: "+
 			"fix that, and run the same command again", m.Name(), err)
 	}
 	return nil
@@ -151,7 +159,7 @@ func (cp *ControlPlane) moveLeader(ctx context.Context, m *Controller) (successo
 }
 
 func (m *Controller) restart(ctx context.Context) error {
-	if err := m.releaseAddress(ctx); err != nil {
+	if err := m.ReleaseAddress(ctx); err != nil {
 		return m.At(err)
 	}
 	defer m.MarkStopped()
@@ -169,14 +177,14 @@ func (cp *ControlPlane) AwaitRestart(m *Controller) step.Step {
 // AwaitRepaired waits until everything runs on controllers whose k0s couldn't start. It may give up once more.
 func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) step.Step {
 	await := func(ctx context.Context, m *Controller) error {
-		err := cp.Await(ctx, "everything runs on "+m.Name(), func(ctx context.Context) error {
+		err := cp.AwaitStart(ctx, m.Machine, "everything runs on "+m.Name(), func(ctx context.Context) error {
 			if err := m.up(ctx); err != nil {
 				return err
 			}
 			return m.checkComponents(ctx)
 		})
 		if err != nil {
-			return m.explain(ctx, err)
+			return err
 		}
 		cp.Report.Host(m.Name()).Done("ready")
 		return nil
@@ -186,8 +194,8 @@ func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) st
 	}}
 }
 
-// awaitComponents waits for the other components, because the API server is also ready without them.
-func (cp *ControlPlane) awaitComponents(m *Controller) step.Step {
+// AwaitComponents waits for the other components, because the API server is also ready without them.
+func (cp *ControlPlane) AwaitComponents(m *Controller) step.Step {
 	return step.Step{Title: "waiting for its other components", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "all components run on "+m.Name(), m.checkComponents)
 	}}

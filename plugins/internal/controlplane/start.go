@@ -76,8 +76,8 @@ func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
 	m, stopped := cp.Seed, cp.stopped()
 	line := cp.Report.Host(m.Name())
 	line.Update("waiting for its API server")
-	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready", m.up); err != nil {
-		return m.explain(ctx, err)
+	if err := cp.AwaitStart(ctx, m.Machine, "the API server on "+m.Name()+" is ready", m.up); err != nil {
+		return err
 	}
 	line.Done("ready")
 	members, err := cp.EtcdMembers(ctx)
@@ -99,8 +99,8 @@ func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
 // awaitReady waits until the host's API server is ready. Then it inspects the host again, because joining has changed
 // it.
 func (cp *ControlPlane) awaitReady(ctx context.Context, m *Controller) error {
-	if err := cp.Await(ctx, "the API server on "+m.Name()+" is ready", m.up); err != nil {
-		return m.explain(ctx, err)
+	if err := cp.AwaitStart(ctx, m.Machine, "the API server on "+m.Name()+" is ready", m.up); err != nil {
+		return err
 	}
 	if err := m.identify(ctx); err != nil {
 		return m.At(err)

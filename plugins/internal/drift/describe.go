@@ -79,5 +79,11 @@ func (d *Drift) String() string {
 	for _, g := range Groups(d.Hosts()) {
 		tables = append(tables, Table("Changes on "+Names(g)+":", g[0].Changes))
 	}
+	for _, n := range d.Nodes {
+		tables = append(tables, n.String())
+	}
 	return strings.Join(tables, "\n")
 }
+
+// String lists the changes.
+func (u *NodeUpdate) String() string { return Table("Changes on the Node "+u.Name+":", u.Changes) }

@@ -20,6 +20,7 @@ import (
 type Drift struct {
 	Controllers, Workers []*Update // all that could be compared, even if they don't change
 	Dynamic              Dynamic
+	Nodes                []*NodeUpdate // that change; set by CompareNodes
 }
 
 // Hosts returns the controllers and the workers.
@@ -40,6 +41,7 @@ type Update struct {
 	Upgrade string      // the new version or local binary; empty if k0s stays the same
 	Files   []machine.Copy
 	Changes []Change // for people; empty if nothing has to change
+	Applied bool     // k0s runs with these changes now
 
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
@@ -95,7 +97,7 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error
 	if u.Upgrade, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {
 		return err
 	}
-	if u.Files, err = u.ChangedFiles(ctx, local); err != nil {
+	if u.Files, err = u.ChangedFiles(ctx, local, u.Upgrade != ""); err != nil {
 		return err
 	}
 	if u.Controller != nil {

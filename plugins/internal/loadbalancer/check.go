@@ -12,10 +12,9 @@ import (
 )
 
 // Check returns an error for each host on which HAProxy can't be installed, or whose configuration can't take the
-// managed block. ca is the fingerprint of the cluster's CA, or empty if there's no cluster yet. controllers are all
-// addresses of the controllers. servers is nil if they aren't known, because hosts are unreachable. Check also finds
-// certificates and existing sections, which later steps need.
-func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []netip.Addr, servers Servers) []error {
+// managed block. controllers are all addresses of the controllers. servers is nil if they aren't known, because hosts
+// are unreachable. Check also finds existing sections, which later steps need.
+func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, servers Servers) []error {
 	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		var errs []error
 		for _, name := range h.missing() {
@@ -24,7 +23,6 @@ func (lb *LoadBalancer) Check(ctx context.Context, ca string, controllers []neti
 		if err := errors.Join(errs...); err != nil || !h.installed() {
 			return err
 		}
-		h.checkCertificate(ca)
 		client := lb.client(h, h.certified)
 		current, err := client.Current(ctx)
 		if err != nil || servers == nil {
@@ -72,15 +70,14 @@ func (lb *LoadBalancer) CheckConfigured() []error {
 }
 
 // CheckRunning returns an error for each HAProxy that isn't running, that has no sections that kubectl-ha manages, or
-// that can't have these servers. ca is the fingerprint of the cluster's CA.
-func (lb *LoadBalancer) CheckRunning(ctx context.Context, ca string, servers Servers) []error {
+// that can't have these servers.
+func (lb *LoadBalancer) CheckRunning(ctx context.Context, servers Servers) []error {
 	var problems []error
 	for _, problem := range lb.Problems() {
 		problems = append(problems, fmt.Errorf("%w: bring the load balancer back, or remove it from the cluster file",
 			problem))
 	}
 	return append(problems, machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		h.checkCertificate(ca)
 		current, err := lb.client(h, h.certified).Current(ctx)
 		switch {
 		case err != nil:

@@ -54,9 +54,13 @@ const (
 
 type action = func(context.Context) error
 
-// Locate finds out which kind of load balancer it is. Call it after the controllers were inspected.
+// Locate finds out which kind of load balancer it is, and whether HAProxy's certificates are from this cluster. Call it
+// after the controllers were inspected.
 func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlane) {
 	findAddress(ctx, cp)
+	for _, h := range lb.Hosts {
+		h.checkCertificate(cp.CA())
+	}
 	base := unmanaged{cp, lb.Config}
 	switch {
 	case lb.Config.None:

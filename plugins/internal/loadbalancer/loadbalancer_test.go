@@ -213,6 +213,6 @@ func TestInstallHAProxy(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		h := w.Hosts["10.10.4.10"]
 		h.State.Sudo, h.NoPackages = true, true
-		machinetest.ExpectProblems(t, balanced(t, w).Check(t.Context(), "", nil, nil), `package "haproxy"`, `package "socat"`)
+		machinetest.ExpectProblems(t, balanced(t, w).Check(t.Context(), nil, nil), `package "haproxy"`, `package "socat"`)
 	})
 }

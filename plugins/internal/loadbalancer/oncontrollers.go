@@ -179,8 +179,9 @@ func (k onControllers) pause(m *controlplane.Controller) (run, undo action) {
 		return awaitMove(ctx, k.cp)
 	}
 	return run, func(ctx context.Context) error {
-		if !assigns {
-			return nil
+		enabled, err := keepalivedAssigns(ctx, m, k.lb.Address) // an earlier run may have stopped it
+		if !assigns && !enabled {
+			return m.At(err)
 		}
 		return m.At(service.Start(ctx))
 	}

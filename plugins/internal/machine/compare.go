@@ -145,10 +145,10 @@ func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 }
 
 // ChangedFiles returns the files whose content, mode or owner differs from the cluster file. The content of a URL isn't
-// compared.
-func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, error) {
+// compared. But with an upgrade, a URL that contains the version has changed.
+func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool) ([]Copy, error) {
 	var all, changed []Copy
-	for _, f := range m.Entry.Files {
+	for _, f := range m.files() {
 		copies, err := local.copies(f)
 		if err != nil {
 			return nil, err
@@ -157,7 +157,7 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 	}
 	states, err := m.fileStates(ctx, Paths(all)...)
 	for i, s := range states {
-		if !all[i].matches(s) {
+		if !all[i].matches(s) || upgrade && all[i].Entry.K0sVersion != "" {
 			all[i].private = s.fingerprint != "missing" && s.mode&0o004 == 0
 			changed = append(changed, all[i])
 		}

@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -12,7 +13,46 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
+
+// files returns the host's entries in the cluster file, with the placeholders in their URLs replaced.
+func (m *Machine) files() []*config.UploadFile {
+	files := slices.Clone(m.Entry.Files)
+	for i, f := range files {
+		if f.IsURL() {
+			version, _ := k0s.ParseVersion(f.K0sVersion) // it's valid, or the URL doesn't need it
+			own := *f
+			own.Source = k0s.DownloadURL(f.Source, version, m.Facts.Arch)
+			files[i] = &own
+		}
+	}
+	return files
+}
+
+// PlannedFiles returns the paths of all files that the cluster file has for the host.
+func (m *Machine) PlannedFiles() []string {
+	var paths []string
+	for _, f := range m.files() {
+		names, _ := destinations(f) // CheckFiles reports that
+		if f.IsURL() {
+			names = []string{downloaded(f)}
+		}
+		paths = append(paths, names...)
+	}
+	return paths
+}
+
+// Content returns the content that a host's file gets. For a URL, it returns an error.
+func (c Copy) Content() ([]byte, error) {
+	switch {
+	case c.Entry.Data != "":
+		return []byte(c.Entry.Data), nil
+	case c.Entry.IsURL():
+		return nil, errors.New("only the host downloads it")
+	}
+	return os.ReadFile(c.Entry.Source)
+}
 
 // placement is a local file to copy to a host.
 type placement struct {

@@ -86,7 +86,7 @@ type Machine struct {
 	// Only such a host may be the source of k0s for others.
 	ControllerVersion string
 
-	Restarted time.Time // when RestartK0s last succeeded, on the host's clock
+	Restarted time.Time // when RestartK0s or StartK0s last succeeded, on the host's clock
 
 	installPath   string // where Release installs the k0s binary
 	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by the CA in the field CA
@@ -170,7 +170,16 @@ func (m *Machine) Stop(ctx context.Context) error {
 
 // RestartK0s restarts k0s, or starts it.
 func (m *Machine) RestartK0s(ctx context.Context) error {
-	if err := m.Conn.Service(m.ServiceName()).Restart(ctx); err != nil {
+	return m.started(m.Conn.Service(m.ServiceName()).Restart(ctx))
+}
+
+// StartK0s starts k0s, which isn't running.
+func (m *Machine) StartK0s(ctx context.Context) error {
+	return m.started(m.Conn.Service(m.ServiceName()).Start(ctx))
+}
+
+func (m *Machine) started(err error) error {
+	if err != nil {
 		return m.At(err)
 	}
 	m.Restarted = time.Now().Add(m.Facts.ClockOffset)

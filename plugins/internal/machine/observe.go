@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -16,6 +17,7 @@ func (m *Machine) Observed() health.Host {
 	h := Observed(m.Entry.Conn, m.Facts, m.Problem)
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
+		h.Disabled = slices.Contains(m.Facts.Disabled, m.ServiceName())
 	}
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()

@@ -11,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
@@ -42,7 +43,7 @@ func detailPrepare(hosts []*Machine) ([]string, error) {
 		if m.rename() {
 			lines = append(lines, fmt.Sprintf("%s: hostname %s", m.Conn.Name(), m.Entry.Hostname))
 		}
-		for _, f := range m.Entry.Files {
+		for _, f := range m.files() {
 			names, err := destinations(f)
 			if err != nil {
 				return nil, err
@@ -59,7 +60,7 @@ func detailPrepare(hosts []*Machine) ([]string, error) {
 func CheckFiles(hosts []*Machine) []error {
 	var problems []error
 	for _, m := range FilterNew(hosts) {
-		for _, f := range m.Entry.Files {
+		for _, f := range m.files() {
 			if _, err := destinations(f); err != nil {
 				problems = append(problems, m.At(err))
 			}
@@ -78,7 +79,7 @@ func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 		}
 		m.Facts.Hostname = m.Entry.Hostname
 	}
-	for _, f := range m.Entry.Files {
+	for _, f := range m.files() {
 		s.Report.Host(m.Name()).Update("copying files")
 		if err := m.PutFile(ctx, s, f); err != nil {
 			return err
@@ -89,6 +90,11 @@ func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 
 // PutFile copies the files of one entry to the host. They come from inline data, a URL, or this machine.
 func (m *Machine) PutFile(ctx context.Context, s *Settings, f *config.UploadFile) error {
+	if m.Entry.IsController() && (k0s.IsSystemUser(f.User) || k0s.IsSystemUser(f.Group)) {
+		if err := m.K0s.CreateUsers(ctx); err != nil {
+			return err
+		}
+	}
 	mode := modeOf(f, 0o644)
 	switch {
 	case f.Data != "":

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -79,34 +78,4 @@ func (m *Machine) UseNewBinary(ctx context.Context) error {
 		return fmt.Errorf("replacing the k0s binary: %w", err)
 	}
 	return nil
-}
-
-// AwaitK0s waits for a condition after k0s was started. It ends early if k0s or one of its components keeps crashing.
-// Its error contains the cause from k0s's log.
-func (s *Settings) AwaitK0s(ctx context.Context, m *Machine, what string, condition func(context.Context) error) error {
-	const interval = 2 * time.Second // reading the log is expensive
-	var crashing []string
-	checked := time.Now()
-	err := s.Await(ctx, what, func(ctx context.Context) error {
-		problem := condition(ctx)
-		if problem == nil || time.Since(checked) < interval {
-			return problem
-		}
-		var err error
-		if crashing, err = m.K0s.Crashing(ctx, m.ServiceName()); err != nil || len(crashing) > 0 {
-			return err
-		}
-		checked = time.Now()
-		return problem
-	})
-	if len(crashing) > 0 {
-		err = fmt.Errorf("%s doesn't start on %s", crashing[0], m.Name())
-	}
-	if err == nil {
-		return nil
-	}
-	if last := m.K0s.StartError(ctx, m.ServiceName()); last != "" {
-		return fmt.Errorf("%w: %s", err, last)
-	}
-	return err
 }

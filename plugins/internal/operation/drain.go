@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/labels"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 )
 
@@ -44,4 +45,47 @@ func (o *DrainFlags) Validate() error {
 		return fmt.Errorf("--pod-selector: %w: write it as KEY=VALUE, with commas between several", err)
 	}
 	return nil
+}
+
+// UseDrainOptions applies spec.options.drain from the cluster file. Flags that the user has set take precedence.
+func (o *Options) UseDrainOptions(flags *DrainFlags) {
+	if o.Fileless() {
+		return
+	}
+	file, drain := o.Cluster.Cluster.Drain, &flags.Drain
+	for _, option := range []struct {
+		flag   string
+		inFile bool
+		apply  func()
+	}{
+		{"skip-drain", file.Enabled != nil, func() { flags.SkipDrain = !*file.Enabled }},
+		{"force", file.Force != nil, func() { drain.Force = *file.Force }},
+		{"ignore-daemonsets", file.IgnoreDaemonSets != nil, func() { drain.IgnoreDaemonSets = *file.IgnoreDaemonSets }},
+		{"delete-emptydir-data", file.DeleteEmptyDirData != nil, func() {
+			drain.DeleteEmptyDirData = *file.DeleteEmptyDirData
+		}},
+		{"grace-period", file.GracePeriod > 0, func() { drain.GracePeriod = int(file.GracePeriod.Seconds()) }},
+		{"timeout", true, func() { drain.Timeout = file.Timeout }},
+		{"skip-wait-for-delete-timeout", true, func() { drain.SkipWait = int(file.SkipWaitForDeleteTimeout.Seconds()) }},
+		{"pod-selector", true, func() { drain.PodSelector = file.PodSelector }},
+	} {
+		if option.inFile && !o.given(option.flag) {
+			option.apply()
+		}
+	}
+}
+
+// Losses says what a drain deletes for good, as a line for a prompt. The cluster file may allow that.
+func (o *DrainFlags) Losses() string {
+	var lost []string
+	if o.Drain.DeleteEmptyDirData {
+		lost = append(lost, "the data in emptyDir volumes")
+	}
+	if o.Drain.Force {
+		lost = append(lost, "pods that nothing recreates")
+	}
+	if o.SkipDrain || len(lost) == 0 {
+		return ""
+	}
+	return "A drain also deletes " + health.List(lost) + ".\n"
 }

@@ -38,7 +38,7 @@ func (op *Operation) FormerBalancers(ctx context.Context) (*loadbalancer.LoadBal
 	op.Options.Cluster.Cluster.ShareKeys(file.Hosts) // the ConfigMap only has the paths of keys in the home directory
 	op.former = loadbalancer.New(op.Settings, &file)
 	op.former.Discovered = true
-	op.former.Inspect(ctx, op.connect)
+	op.former.Inspect(ctx, op.connect.Host)
 	// The cluster file may list the same machine under another name.
 	op.former.Hosts = slices.DeleteFunc(op.former.Hosts, func(h *loadbalancer.HAProxyMachine) bool {
 		same := slices.ContainsFunc(op.LoadBalancer.Hosts, func(current *loadbalancer.HAProxyMachine) bool {

@@ -9,10 +9,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -140,4 +142,17 @@ func (op *Operation) CheckAPI(ctx context.Context) (string, error) {
 func (op *Operation) CheckServers(servers loadbalancer.Servers) Check {
 	name, check := op.LoadBalancer.Verification(servers, op.Options.Selection())
 	return Check{name, check}
+}
+
+// AwaitTraffic waits until clients can use a controller. The other members can be down.
+func (op *Operation) AwaitTraffic(ctx context.Context, m *controlplane.Controller) error {
+	servers := votersOf(op.Snapshot.Etcd)
+	for i := range servers {
+		servers[i].Active = servers[i].Address == m.Address
+	}
+	check := op.CheckServers(func() ([]haproxy.BackendServer, bool) { return servers, true })
+	return op.Settings.Await(ctx, m.Name()+" receives traffic", func(ctx context.Context) error {
+		_, err := check.Run(ctx)
+		return err
+	})
 }

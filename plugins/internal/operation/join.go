@@ -69,14 +69,14 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 
 	problems := op.Problems()
 	problems = append(problems, op.CheckHosts()...)
-	problems = append(problems, cp.CheckK0s()...)
+	problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx))
 	var found []error
 	j.Release, found = machine.ChooseRelease(ctx, http.DefaultClient, cp.Machines(), cp.File.Cluster.K0s, cp.Version())
 	problems = append(problems, found...)
 	j.Controllers, found = cp.CheckGrowth(op.Snapshot, members, leaving...)
 	problems = append(problems, found...)
 	if found = lb.CheckConfigured(); len(found) == 0 {
-		found = lb.Check(ctx, cp.CA(), cp.Addresses(), op.IfComplete(cp.MemberServers))
+		found = lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.MemberServers))
 	}
 	problems = append(problems, found...)
 	problems = append(problems, lb.CheckPorts(ctx, cp.Machines(), true)...)
@@ -91,6 +91,7 @@ func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.B
 	before, after := loadbalancer.With(cp.MemberServers, replaced...), loadbalancer.With(cp.AllServers, replaced...)
 	return []step.Step{
 		machine.Prepare("Set hostnames and copy files", s, hosts),
+		controlplane.CopyFiles("Copy files from the other controllers", cp),
 		machine.RunHooks(`Run "before" hooks`, s, hosts, "before"),
 		machine.InstallK0s("Install the k0s binary", s, join.Release),
 		syncerinstall.Allow("Let the syncer use the new controllers", cp, lb, join.Controllers),

@@ -11,6 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -38,6 +39,9 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	}
 	ask(func(ctx context.Context) { performance = cp.Performance(ctx) })
 	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
+	var pending []string
+	hosts := op.Hosts()
+	ask(func(ctx context.Context) { pending = pendingReboots(ctx, hosts, lb.Hosts) })
 	s := cp.Observe(ctx, func(ready *kube.Cluster) {
 		ask(func(ctx context.Context) { objects = ObserveObjects(ctx, ready) })
 		if !lb.Config.None {
@@ -57,19 +61,46 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {
 			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"
 		}
+		balancers[i].NeedsReboot = slices.Contains(pending, b.Target)
 		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
 	}
 	for i, c := range s.Controllers {
 		s.Controllers[i].Performance = performance[c.Name]
+		s.Controllers[i].NeedsReboot = slices.Contains(pending, c.Target)
 	}
 	for _, m := range op.Workers {
 		h := m.Observed()
+		h.NeedsReboot = slices.Contains(pending, h.Target)
 		if n := m.OwnNode(objects.Nodes); n != nil {
 			h.Name, h.Node = n.Name, n.Name
 		}
 		s.Workers = append(s.Workers, h)
 	}
 	return s
+}
+
+// pendingReboots returns the addresses for SSH of the hosts that need a reboot.
+func pendingReboots(ctx context.Context, hosts []*machine.Machine, balancers []*loadbalancer.HAProxyMachine) []string {
+	var mu sync.Mutex
+	var pending []string
+	var asking sync.WaitGroup
+	ask := func(address string, conn machine.Conn, facts *host.Facts) {
+		asking.Go(func() {
+			if needed, _ := machine.NeedsReboot(ctx, conn, facts); needed { // it's only for a warning
+				mu.Lock()
+				defer mu.Unlock()
+				pending = append(pending, address)
+			}
+		})
+	}
+	for _, m := range hosts {
+		ask(m.Entry.Conn.Address(), m.Conn, m.Facts)
+	}
+	for _, h := range balancers {
+		ask(h.Entry.Conn.Address(), h.Conn, h.Facts)
+	}
+	asking.Wait()
+	return pending
 }
 
 func votersOf(s etcd.State) []haproxy.BackendServer {
@@ -88,6 +119,7 @@ func ObserveObjects(ctx context.Context, api *kube.Cluster) *health.Objects {
 	questions := []func() error{
 		func() (err error) { o.EtcdMembers, err = api.EtcdMembers(ctx); return err },
 		func() (err error) { o.Nodes, err = api.Nodes(ctx); return err },
+		func() (err error) { o.Maintenance, err = api.Maintenance(ctx); return err },
 		func() (err error) { o.Leaders, err = api.LeaderRenewals(ctx); return err },
 		func() (err error) { o.Syncer, err = api.SyncerStatuses(ctx); return err },
 		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },

@@ -37,8 +37,11 @@ type Operation struct {
 	Snapshot     *health.Snapshot   // of the controllers and the objects, for planning; set by Settle
 
 	command   string // for messages, such as "kubectl ha-init"
-	began     time.Time
-	connect   machine.ConnectFunc
+	started   time.Time
+	began     time.Time // when it began to observe the hosts; later than started after Reconnect
+	connect   controlplane.Connectors
+	unlock    func()                     // nil unless Run holds the locks
+	lose      context.CancelCauseFunc    // ends Run
 	remaining []string                   // what the user has to do after the run
 	former    *loadbalancer.LoadBalancer // see FormerBalancers; nil until then
 }
@@ -112,7 +115,7 @@ func (o *Options) Confirmer() *cli.Confirmer {
 // New returns an operation that isn't connected yet.
 func New(o *Options, command string, settings *machine.Settings, connect controlplane.Connectors) *Operation {
 	return &Operation{
-		Options: o, command: command, began: time.Now(), connect: connect.Host, Settings: settings,
+		Options: o, command: command, started: time.Now(), began: time.Now(), connect: connect, Settings: settings,
 		ControlPlane: o.NewControlPlane(settings, connect),
 		LoadBalancer: o.NewLoadBalancer(settings),
 	}
@@ -123,7 +126,7 @@ func (op *Operation) Inspect(ctx context.Context) {
 	workers := op.Options.Cluster.Cluster.Workers() // inspecting a controller can set its role
 	var inspecting sync.WaitGroup
 	inspecting.Go(func() { op.ControlPlane.Inspect(ctx) })
-	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect) })
+	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect.Host) })
 	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
 	inspecting.Wait()
 	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
@@ -132,7 +135,7 @@ func (op *Operation) Inspect(ctx context.Context) {
 // InspectWorkers connects to workers, which replace those that the operation had.
 func (op *Operation) InspectWorkers(ctx context.Context, entries []*config.HostEntry) {
 	machine.Close(op.Workers...)
-	op.Workers = machine.InspectWorkers(ctx, op.connect, entries, op.Settings.Parallel)
+	op.Workers = machine.InspectWorkers(ctx, op.connect.Host, entries, op.Settings.Parallel)
 }
 
 // Hosts returns the controllers and workers that steps work on, controllers first.
@@ -208,12 +211,13 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 			return err
 		}
 	}
-	locked, release, err := op.lock(ctx, op.lockLease)
-	if err != nil {
+	locked, lose := context.WithCancelCause(ctx)
+	defer lose(nil)
+	op.lose = lose
+	if err := op.hold(locked); err != nil {
 		return err
 	}
-	unlock := sync.OnceFunc(release)
-	defer unlock()
+	defer op.release()
 	result, err := step.Run(locked, steps, reporter)
 	if err != nil {
 		if cause := context.Cause(locked); cause != nil && !errors.Is(err, cause) {
@@ -226,10 +230,31 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 	op.record(locked)
 	if synced {
 		op.awaitObjects(locked)
-		unlock()
+		op.release()
 		op.awaitSyncer(ctx)
 	}
 	return op.finish(result, summary)
+}
+
+// hold takes the locks for Run, until release.
+func (op *Operation) hold(ctx context.Context) error {
+	locked, unlock, err := op.lock(ctx, op.lockLease)
+	if err != nil {
+		return err
+	}
+	stop := context.AfterFunc(locked, func() { op.lose(context.Cause(locked)) })
+	op.unlock = func() {
+		stop()
+		unlock()
+	}
+	return nil
+}
+
+func (op *Operation) release() {
+	if op.unlock != nil {
+		op.unlock()
+		op.unlock = nil
+	}
 }
 
 // finish prints the summary and what's left to do. It returns an error if the run has continued without workers.
@@ -238,7 +263,7 @@ func (op *Operation) finish(result step.Result, summary func(io.Writer, step.Res
 		summary(op.Options.Out, result)
 		printRemaining(op.Options.Out, op.remaining)
 	})
-	return errors.Join(err, op.failures())
+	return errors.Join(err, op.Failures())
 }
 
 // Repair is like Run, for steps that make the API accept changes again. It can't take the Lease, but the locks on the
@@ -248,8 +273,10 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 	if op.Options.DryRun == "client" {
 		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
 	}
-	if err := confirm(ctx, op.Options.Confirmer()); err != nil {
-		return err
+	if confirm != nil {
+		if err := confirm(ctx, op.Options.Confirmer()); err != nil {
+			return err
+		}
 	}
 	_, unlock, err := op.lock(ctx, noLease)
 	if err != nil {
@@ -290,7 +317,7 @@ func (op *Operation) end(result step.Result, summary func(step.Result)) error {
 	if err := op.Settings.Report.Close(); err != nil {
 		return err
 	}
-	result.Elapsed = time.Since(op.began)
+	result.Elapsed = time.Since(op.started)
 	summary(result)
 	return nil
 }
@@ -298,6 +325,10 @@ func (op *Operation) end(result step.Result, summary func(step.Result)) error {
 // Close ends the progress output and closes all connections.
 func (op *Operation) Close() {
 	_ = op.Settings.Report.Close() // Run has already returned its error
+	op.disconnect()
+}
+
+func (op *Operation) disconnect() {
 	op.ControlPlane.Close()
 	op.LoadBalancer.Close()
 	if op.former != nil {
@@ -354,7 +385,11 @@ func (op *Operation) lockLease(ctx context.Context) (locked context.Context, rel
 	if err := k.CheckNoOperationSince(ctx, op.began); err != nil {
 		return nil, nil, cli.Refuse("%w", err)
 	}
-	locked, release, err = k.LockOperation(ctx, cli.Holder(op.command), cli.Abandoned)
+	holder := cli.Holder(op.command)
+	// Before Reconnect, this process may have had no connection to release the Lease.
+	locked, release, err = k.LockOperation(ctx, holder, func(other string) bool {
+		return other == holder || cli.Abandoned(other)
+	})
 	var held *kube.OperationHeldError
 	if errors.As(err, &held) || errors.Is(err, kube.ErrAlarm) {
 		err = cli.Refuse("%w", err)

@@ -55,16 +55,21 @@ type Options struct {
 	// none.
 	Ignored *config.LoadBalancer
 
+	given     func(flag string) bool // set by AddFlags
 	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
 	discovery controlplane.Discovery // only used without a cluster file
 	found     []byte                 // generated cluster file; set by Discover if there's no other
 }
 
+// DefaultTimeout is the default of --timeout in commands that change hosts.
+const DefaultTimeout = 5 * time.Minute
+
 // NewOptions returns the defaults.
 func NewOptions(streams genericiooptions.IOStreams) Options {
 	return Options{
-		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
+		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: DefaultTimeout,
 		NotAwaited: func(health.Controller) bool { return false },
+		given:      func(string) bool { return false },
 	}
 }
 
@@ -87,6 +92,7 @@ func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
 
 // AddFlags adds the flags that all commands have that change something.
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
+	o.given = flags.Changed
 	o.AddClusterFlags(flags)
 	flags.BoolVarP(&o.Yes, "yes", "y", false, "skip confirmation prompts, except for unknown host keys")
 	cli.AddDryRun(flags, &o.DryRun)

@@ -9,6 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // settleInterval is the time between two observations. Each one keeps the hosts busy for a moment.
@@ -49,7 +50,26 @@ func (op *Operation) Settle(ctx context.Context) error {
 	}
 	op.LoadBalancer.Locate(ctx, cp)
 	op.copyKubeletDirs()
+	op.ignoreWorkersInMaintenance()
 	return op.checkKubeconfig(ctx)
+}
+
+// ignoreWorkersInMaintenance makes the steps leave workers alone that are out of service.
+func (op *Operation) ignoreWorkersInMaintenance() {
+	for _, m := range op.Workers {
+		if n := m.OwnNode(op.Snapshot.Objects.Nodes); n != nil && health.OutOfService(n.DrainedBy) {
+			m.Part = machine.Ignored
+		}
+	}
+}
+
+// WarnOfMaintenance names the workers that the run leaves alone, because they're out of service.
+func (op *Operation) WarnOfMaintenance() {
+	for _, m := range op.Workers {
+		if m.Part == machine.Ignored {
+			op.Settings.Report.Warn(m.Entry.Conn.String() + " is out of service: continuing without this worker")
+		}
+	}
 }
 
 // Refresh replaces op.Snapshot with a new one.
@@ -64,10 +84,24 @@ func (op *Operation) observeControlPlane(ctx context.Context) {
 	objects := health.UnknownObjects()
 	op.Snapshot = op.ControlPlane.Observe(ctx, func(ready *kube.Cluster) { objects = ObserveObjects(ctx, ready) })
 	op.Snapshot.Selection, op.Snapshot.Objects = op.Options.Selection(), objects
+	op.ignoreOwnLease()
 }
 
 // Admit returns a cli.RefusedError with the findings that keep the command from running, in the words of ha-status.
 func (op *Operation) Admit(ctx context.Context) error {
 	command := strings.TrimPrefix(op.command, "kubectl ")
-	return op.Preflight(ctx, health.Obstacles(op.Snapshot, command).Errors())
+	obstacles := health.Obstacles(op.Snapshot, command)
+	if command != "ha-eject" { // it may remove that controller
+		obstacles = append(obstacles, health.InMaintenance(op.Snapshot)...)
+	}
+	return op.Preflight(ctx, obstacles.Errors())
+}
+
+// BalancersInMaintenance returns an error for each load balancer that's out of service.
+func (op *Operation) BalancersInMaintenance() []error {
+	var addresses []string
+	for _, h := range op.LoadBalancer.Config.Hosts {
+		addresses = append(addresses, h.Conn.Address())
+	}
+	return health.BalancersInMaintenance(op.Snapshot, addresses).Errors()
 }

@@ -26,8 +26,12 @@ func (op *Operation) TolerateWorkers() {
 	if !op.ControlPlane.Existed() {
 		return
 	}
+	op.WarnOfMaintenance()
 	nodes, unknown := op.Snapshot.Objects.Nodes, op.Snapshot.Objects.Unknown != nil
 	for _, m := range machine.Unreachable(op.Workers) {
+		if m.Part == machine.Ignored {
+			continue
+		}
 		// If the API is down, the worker may be new. The run starts the API first, and then finds out.
 		if hasNode(m, nodes) || unknown {
 			m.Part = machine.Tolerated
@@ -102,7 +106,7 @@ func (op *Operation) AwaitWorkers(title string) step.Step {
 				}
 				line := op.Settings.Report.Host(m.Name())
 				line.Update("waiting for its Node")
-				err := op.Settings.Await(ctx, m.Name()+" is ready", func(ctx context.Context) error {
+				err := op.Settings.AwaitStart(ctx, m, m.Name()+" is ready", func(ctx context.Context) error {
 					nodes, err := op.ControlPlane.Nodes(ctx)
 					if err == nil {
 						err = problem(nodes, m)
@@ -143,9 +147,9 @@ func (op *Operation) leftToDo(nodes []kube.Node, needsNetwork bool) []string {
 // wasDown reports whether k0s wasn't running on a known worker before the run.
 func wasDown(m *machine.Machine) bool { return m.Inspected && !m.New && !m.Active() }
 
-// failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because
+// Failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because
 // scripts should only stop if something went wrong.
-func (op *Operation) failures() error {
+func (op *Operation) Failures() error {
 	var lines []string
 	for _, m := range op.Workers {
 		if m.Part == machine.Failed && !wasDown(m) {

@@ -90,7 +90,7 @@ func TestWorkersThatAreDown(t *testing.T) {
 			if _, err := step.Run(t.Context(), steps, w.Settings.Report); err != nil {
 				t.Fatal(err)
 			}
-			if err := op.failures(); (err != nil) != c.fails || c.fails && !strings.Contains(err.Error(), address+":22: broken") {
+			if err := op.Failures(); (err != nil) != c.fails || c.fails && !strings.Contains(err.Error(), address+":22: broken") {
 				t.Errorf("got %v", err)
 			}
 			if left := strings.Join(op.remaining, "\n"); (left != "") != (c.left != "") || !strings.Contains(left, c.left) {

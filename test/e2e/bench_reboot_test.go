@@ -1,0 +1,147 @@
+//go:build e2e && bench
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/clientcmd"
+
+	"github.com/kubectl-ha/kubectl-ha/test/apiload"
+)
+
+// webService runs three pods that accept connections, and that a PodDisruptionBudget protects. They use their hosts' socat,
+// because the lab has no image with a server.
+const webService = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}}, template: {
+  metadata: {labels: {app: web}},
+  spec: {
+    volumes: [{name: usr, hostPath: {path: /usr}}, {name: lib, hostPath: {path: /usr/lib}}, {name: lib64, hostPath: {path: /usr/lib64}}],
+    containers: [{
+      name: web, image: IMAGE, command: [/usr/bin/socat, "TCP-LISTEN:80,fork", PIPE],
+      readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 2}, lifecycle: {preStop: {sleep: {seconds: 3}}},
+      volumeMounts: [{name: usr, mountPath: /usr}, {name: lib, mountPath: /lib}, {name: lib64, mountPath: /lib64}]}]}}}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+---
+{apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}}`
+
+// serveWeb starts webService. The function that it returns connects to all of its ready endpoints, like kube-proxy would.
+func (s *site) serveWeb(node string) (probe func(context.Context) error) {
+	s.sh(guide[0], "k0s kubectl apply -f - <<'END'\n"+strings.Replace(webService, "IMAGE", s.pauseImage(node), 1)+"\nEND")
+	s.sh(guide[0], "k0s kubectl rollout status --timeout=3m deployment/web")
+	api := s.api()
+	return func(ctx context.Context) error {
+		list, err := api.Client.DiscoveryV1().EndpointSlices("default").List(ctx, metav1.ListOptions{LabelSelector: "kubernetes.io/service-name=web"})
+		if err != nil {
+			return err
+		}
+		var ready []string
+		for _, slice := range list.Items {
+			for _, e := range slice.Endpoints {
+				if e.Conditions.Ready != nil && *e.Conditions.Ready {
+					ready = append(ready, e.Addresses[0])
+				}
+			}
+		}
+		if len(ready) < 2 {
+			return fmt.Errorf("the Service only has the endpoints %q", ready)
+		}
+		_, err = s.host(loadBalancer).Exec(ctx, "for a in "+strings.Join(ready, " ")+"; do exec 3<>/dev/tcp/$a/80 || exit; done", nil)
+		return err
+	}
+}
+
+// whileServing checks twice a second that the Service responds, while act runs.
+func (s *site) whileServing(probe func(context.Context) error, act func()) {
+	probing := newLoadEvery(s.t, 500*time.Millisecond, probe)
+	act()
+	tried, failed := probing.end()
+	s.t.Logf("the Service: %d of %d checks failed", len(failed), tried)
+	if len(failed) > 0 {
+		s.t.Error(strings.Join(failed, "\n"))
+	}
+}
+
+// TestBenchReboot reboots three controllers that run pods, two workers and two load balancers.
+func TestBenchReboot(t *testing.T) {
+	workers, both := []string{"worker-1", "worker-2"}, []string{loadBalancer, secondBalancer}
+	s := newSite(t, append([]string{"guide", secondBalancer}, workers...)...)
+	s.write(clusterFile{members: append(controllerWorker(guide...), worker(workers...)...), balancers: both, address: s.virtualAddress()})
+	s.mustInit()
+	s.needsContainers()
+	s.checkUpdated()
+	probe := s.serveWeb(workers[0])
+	for sent := 0; sent < 20_000; {
+		s.whileServing(probe, func() {
+			sent += s.underLoadAt(s.virtualAddress(), func() { s.update(0, slices.Concat([]string{"--reboot"}, guide, workers)...) }).Requests
+		})
+	}
+
+	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
+	s.must(err)
+	load, err := apiload.Start(t.Context(), apiload.Defaults(config))
+	s.must(err)
+	s.update(0, append([]string{"--reboot"}, both...)...)
+	report := load.Stop()
+	t.Logf("load balancers: %s", report)
+	if report.LongestGap > 200*time.Millisecond {
+		t.Errorf("no request succeeded for %s", report.LongestGap)
+	}
+	s.checkSchedulable()
+	s.checkUpdated()
+}
+
+// TestBenchUpgrade upgrades controllers and workers from K0S_BINARY to K0S_UPGRADE, while they run pods.
+func TestBenchUpgrade(t *testing.T) {
+	newer := os.Getenv("K0S_UPGRADE")
+	if newer == "" {
+		t.Skip("K0S_UPGRADE isn't set")
+	}
+	workers := []string{"worker-1", "worker-2"}
+	s := newSite(t, append([]string{"guide"}, workers...)...)
+	// The drop-in's format has changed with containerd 2 in k0s v1.36. Pods in the lab need this setting.
+	const dropIn = "/etc/k0s/containerd.d/lab.toml"
+	const oldFormat = `version = 2\n[plugins.'io.containerd.grpc.v1.cri']\nrestrict_oom_score_adj = true`
+	const newFormat = `version = 3\n[plugins.'io.containerd.cri.v1.runtime']\nrestrict_oom_score_adj = true`
+	isOld, format := s.k0sVersion().Minor < 36, newFormat
+	if isOld {
+		format = oldFormat
+	}
+	nodes := worker(workers...)
+	for i := range nodes {
+		nodes[i].more = []string{`files: [{dst: ` + dropIn + `, data: "` + format + `"}]`}
+	}
+	s.write(clusterFile{members: append(controller(guide...), nodes...)})
+	s.mustInit()
+	s.checkUpdated()
+	probe := s.serveWeb(workers[0])
+	s.editFile(k0sExecutable, newer)
+	if isOld {
+		s.says(s.update(3), dropIn)
+		s.editFile(oldFormat, newFormat)
+	}
+
+	s.sh(workers[0], "k0s ctr images export /root/bundle.tar "+s.pauseImage(workers[0]))
+	bundle, err := s.host(workers[0]).ReadFile(t.Context(), "/root/bundle.tar")
+	s.must(err)
+	s.must(os.WriteFile(s.path("bundle.tar"), bundle, 0o600))
+	version, err := exec.Command(newer, "version").Output()
+	s.must(err)
+	s.editFile("  k0s:\n", "  k0s:\n    version: "+string(version))
+	s.editFile("files: [", `files: [{src: "`+s.serve(s.path("bundle.tar"))+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
+
+	s.whileServing(probe, func() { s.underLoad(func() { s.says(s.update(0), "importing images") }) })
+	s.sh(workers[1], "ls /var/lib/k0s/images/k0s-v1.*-"+runtime.GOARCH)
+	t.Log(s.sh(guide[0], "k0s kubectl get nodes,pods -A -o wide"))
+	s.checkSchedulable()
+	s.checkUpdated()
+}

@@ -1,0 +1,133 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// bootIDs returns the boot ID of each host.
+func (s *site) bootIDs(names ...string) map[string]string {
+	ids := map[string]string{}
+	for _, name := range names {
+		s.eventually(name+" runs", func(ctx context.Context) (err error) {
+			ids[name], err = s.host(name).Exec(ctx, "cat /proc/sys/kernel/random/boot_id", nil)
+			return err
+		})
+	}
+	return ids
+}
+
+// reboots checks that exactly these hosts boot while act runs, and each one only once.
+func (s *site) reboots(want []string, act func()) {
+	s.t.Helper()
+	count := func() map[string]int {
+		counts := map[string]int{}
+		for _, h := range s.Hosts() {
+			s.bootIDs(h.Name())
+			counts[h.Name()] = len(strings.Fields(s.sh(h.Name(), "cat /var/log/lab-boots")))
+		}
+		return counts
+	}
+	before := count()
+	act()
+	for name, after := range count() {
+		if boots := after - before[name]; boots > 1 || boots == 1 != slices.Contains(want, name) {
+			s.t.Errorf("%s has booted %d times, but only %q should, and only once", name, boots, want)
+		}
+	}
+}
+
+// TestReboot reboots three controllers, two load balancers and a worker.
+func TestReboot(t *testing.T) {
+	const node = "worker-1"
+	s := newSite(t, "guide", secondBalancer, node)
+	both := []string{loadBalancer, secondBalancer}
+	s.write(clusterFile{members: append(controller(guide...), worker(node)...), balancers: both, address: s.virtualAddress()})
+	s.mustInit()
+	const readConfig = "cat /etc/haproxy/haproxy.cfg"
+	config := s.sh(loadBalancer, readConfig)
+	run := func(name string, f func(s *site)) {
+		if !t.Run(name, func(t *testing.T) { f(s.in(t)) }) || s.sh(loadBalancer, readConfig) != config {
+			t.Fatalf("after %q, HAProxy's configuration is:\n%s", name, s.sh(loadBalancer, "grep server /etc/haproxy/haproxy.cfg"))
+		}
+	}
+
+	run("refused", func(s *site) {
+		s.reboots(nil, func() {
+			s.update(0, "--reboot=if-needed")
+			s.update(0, "--reboot", "--dry-run")
+			s.update(3, "--reboot", "nowhere")
+			s.sh(secondBalancer, "systemctl disable keepalived")
+			s.says(s.update(3, "--reboot"), "systemctl enable keepalived")
+			s.sh(secondBalancer, "systemctl enable keepalived")
+			s.says(s.update(1, "--reboot", "--run", "echo no such package; false"), "no such package")
+		})
+		s.checkUpdated()
+	})
+	run("if needed", func(s *site) {
+		leader := s.etcdList(0).leader()
+		s.sh(leader, "touch /run/reboot-required")
+		s.says(s.status(0, "-f", "cluster.yaml"), "--reboot=if-needed")
+		s.sh(guide[0], "k0s kubectl cordon "+node)
+		s.reboots([]string{leader, node}, func() {
+			s.underLoadAt(s.virtualAddress(), func() {
+				s.update(0, "--reboot=if-needed", "--run", "[ $(hostname) != "+node+" ] || touch /run/reboot-required", leader, node)
+			})
+		})
+		s.sh(guide[0], "k0s kubectl get node "+node+" | grep SchedulingDisabled && k0s kubectl uncordon "+node)
+	})
+	run("interrupted", func(s *site) {
+		s.reboots(slices.Concat(guide, both, []string{node}), func() {
+			for _, moment := range []string{
+				"controllers: draining its", "controllers: rebooting", "controllers: waiting for", "load-balancers: rebooting",
+				"workers: rebooting",
+			} {
+				s.killedAt("reboot-"+moment, haUpdate, "--yes", "--reboot")
+			}
+			s.update(0, "--reboot")
+		})
+		s.checkSchedulable()
+		s.checkUpdated()
+	})
+	run("maintenance", func(s *site) {
+		for _, name := range []string{guide[0], s.activeBalancer(), node} {
+			address := s.host(name).Address().String()
+			s.update(0, "--start-maintenance", name)
+			s.says(s.haInit(), "out of service")
+			s.must(s.host(name).Kill(s.t.Context()))
+			s.says(s.status(0, "-f", "cluster.yaml", "--wait=1m"), "--end-maintenance")
+			s.must(s.host(name).Start(s.t.Context()))
+			s.update(0, "--end-maintenance", address)
+		}
+		s.checkSchedulable()
+		s.checkUpdated()
+	})
+	run("a host doesn't return", func(s *site) {
+		const stayDown = "systemctl disable ssh"
+		s.says(s.update(1, "--reboot", "--run", stayDown, "--boot-timeout=20s", guide[1], node), guide[1]+" isn't back")
+		s.says(s.status(1, "-f", "cluster.yaml"), "--end-maintenance "+guide[1])
+		s.sh(guide[1], "systemctl enable --now ssh")
+		s.update(0, "--end-maintenance", guide[1])
+		s.checkUpdated()
+	})
+}
+
+// TestRebootBastion reboots a single controller, and the load balancer through which SSH reaches it.
+func TestRebootBastion(t *testing.T) {
+	name := guide[0]
+	s := newSite(t, name, loadBalancer)
+	s.write(clusterFile{members: controllerWorker(name)})
+	s.editFile("      ssh: {", "      ssh: {bastion: {address: "+s.lbAddress()+", user: root, keyPath: "+s.KeyPath()+"}, ")
+	s.mustInit()
+	s.says(s.update(3, "--reboot", "--yes=false"), "fewer than three controllers", "only one load balancer")
+	s.reboots([]string{name, loadBalancer}, func() { s.update(0, "--reboot") })
+	s.checkUpdated()
+	s.update(0, "--start-maintenance", name)
+	s.update(0, "--end-maintenance", name)
+	s.checkSchedulable()
+	s.checkUpdated()
+}

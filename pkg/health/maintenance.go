@@ -1,9 +1,6 @@
 package health
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Values of kube.DrainAnnotation while ha-update has taken a host out of service.
 const (
@@ -17,15 +14,11 @@ func OutOfService(mark string) bool { return mark == MaintenanceMark || mark == 
 // MemberMark returns a controller's value of kube.DrainAnnotation. Without an EtcdMember, found is false.
 func (s *Snapshot) MemberMark(c Controller) (mark string, found bool) {
 	member, found := c.Member(s.Etcd.Members)
-	if !found || s.Objects == nil {
+	if !found {
 		return "", false
 	}
-	for _, o := range s.Objects.EtcdMembers {
-		if strings.EqualFold(o.Name, member.Name) {
-			return o.DrainedBy, true
-		}
-	}
-	return "", false
+	o := (&diagnosis{Snapshot: s}).object(member.Name)
+	return o.DrainedBy, o.Name != ""
 }
 
 // checkMaintenance explains the workers and load balancers that are out of service.

@@ -3,7 +3,6 @@ package haupdate
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -73,16 +72,15 @@ func checkDrains(ctx context.Context, op *operation.Operation, workers []*drift.
 // checkSkew returns an error if the controllers' new version would be too new for Nodes that this run doesn't upgrade.
 // If a Node is too old already, an upgrade makes no difference.
 func checkSkew(nodes []kube.Node, upgrades []*drift.Update, from, to k0s.Version, selection health.Selection) error {
-	var left []kube.Node
-	for _, n := range nodes {
-		isUpgraded := slices.ContainsFunc(upgrades, func(u *drift.Update) bool {
-			own := u.OwnNode(nodes)
-			return own != nil && own.Name == n.Name && u.Works()
-		})
-		if !isUpgraded && len(health.TooOld([]kube.Node{n}, from, selection)) == 0 {
-			left = append(left, n)
+	isUpgraded := map[string]bool{}
+	for _, u := range upgrades {
+		if own := u.OwnNode(nodes); own != nil && u.Works() {
+			isUpgraded[own.Name] = true
 		}
 	}
+	left := machine.Filter(nodes, func(n kube.Node) bool {
+		return !isUpgraded[n.Name] && len(health.TooOld([]kube.Node{n}, from, selection)) == 0
+	})
 	if findings := health.TooOld(left, to, selection); len(findings) > 0 {
 		return fmt.Errorf("can't upgrade to %s yet: %w", to, findings[0])
 	}

@@ -24,7 +24,7 @@ type reboot struct {
 	drain    operation.DrainFlags
 	selected []string // keys of the hosts that this run works on
 	rebooted []string // names, for the summary
-	ready    []string // the Nodes that were ready when the run began
+	ready    []string // the Nodes that were ready before the current batch
 
 	mu       sync.Mutex // the workers of a batch run in parallel
 	progress kube.Reboot
@@ -279,12 +279,13 @@ func readyNodes(nodes []kube.Node) []string {
 
 // finish puts a host back in service.
 func (r *reboot) finish(ctx context.Context, s *server) error {
+	rebooted := r.hasRebooted(s)
 	outcome := "needs no reboot"
-	if r.hasRebooted(s) {
+	if rebooted {
 		outcome = "rebooted"
 	}
 	err := r.save(ctx, func(p *kube.Reboot) {
-		if outcome == "rebooted" {
+		if rebooted {
 			r.rebooted = append(r.rebooted, s.name)
 		}
 		delete(p.Begun, s.key())

@@ -54,8 +54,8 @@ func (s *server) isCalled(name string) bool {
 	return same(s.name) || slices.ContainsFunc(s.aliases, same)
 }
 
-// setState sets the mark. A host that someone else has marked is none of our business.
-func (s *server) setState(mark string) {
+// noteMark keeps the mark that the host has. A host that someone else has marked is none of our business.
+func (s *server) noteMark(mark string) {
 	if s.mark = mark; mark != "" && !health.OutOfService(mark) {
 		s.addProblem(fmt.Errorf("it has the annotation %s=%.64s: finish that command, or remove the annotation",
 			kube.DrainAnnotation, mark))
@@ -150,7 +150,7 @@ func controllerServers(_ context.Context, op *operation.Operation, drain operati
 			},
 		}
 		mark, found := op.Snapshot.MemberMark(m.Seen)
-		if s.setState(mark); !found {
+		if s.noteMark(mark); !found {
 			s.addProblem(errors.New("it has no EtcdMember yet: wait until k0s has started there"))
 		}
 		if m.Inspected {
@@ -241,7 +241,7 @@ func workerServers(_ context.Context, op *operation.Operation, drain operation.D
 			continue
 		}
 		s.name = n.Name
-		s.setState(n.DrainedBy)
+		s.noteMark(n.DrainedBy)
 		s.setMark = func(ctx context.Context, k *kube.Cluster, by string) error { return k.MarkNode(ctx, n.Name, by) }
 		s.addNodeSteps(op.ControlPlane, m, *n, drain)
 	}
@@ -271,10 +271,9 @@ func balancerServers(ctx context.Context, op *operation.Operation, _ operation.D
 func (s *server) addBalancerSteps(lb *loadbalancer.LoadBalancer, h *loadbalancer.HAProxyMachine,
 	servers loadbalancer.Servers) {
 	s.check = func(ctx context.Context) error { return lb.CheckOthers(ctx, h, servers) }
-	s.leave = []step.Step{{Title: "moving its clients", Run: func(ctx context.Context) error {
-		return lb.HandOver(ctx, h)
-	}}}
-	s.release = s.leave[0].Run // an upgrade of its package may have started keepalived again
+	handOver := func(ctx context.Context) error { return lb.HandOver(ctx, h) }
+	s.leave = []step.Step{{Title: "moving its clients", Run: handOver}}
+	s.release = handOver // an upgrade of its package may have started keepalived again
 	s.enter = []step.Step{{Title: "waiting for HAProxy", Run: func(ctx context.Context) error {
 		return lb.StartServices(ctx, h, servers)
 	}}}

@@ -133,7 +133,7 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 		// Even without a drain, an interrupted run may have left the Node cordoned.
 		drain := controlplane.DrainNode("draining its Node", cp, a.node.Name, flags.Drain)
 		if !needsDrain(a.Update, a.node, flags) {
-			drain.Title, drain.Run = "", func(context.Context) error { return nil }
+			drain.Title, drain.Run = "", nothing
 		}
 		restart.Pause = drain
 	}

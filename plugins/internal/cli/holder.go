@@ -27,10 +27,11 @@ func thisMachine() string {
 	if err != nil {
 		name = "unknown"
 	}
-	if BootID() == "" {
+	id := BootID()
+	if id == "" {
 		return name
 	}
-	return fmt.Sprintf("%s, boot %s", name, BootID())
+	return fmt.Sprintf("%s, boot %s", name, id)
 }
 
 // BootID returns this machine's boot ID. Only Linux has one; elsewhere, it's empty.

@@ -65,7 +65,8 @@ var reference = regexp.MustCompile(`(?m)\w"?: *["']?(/[\w./-]+)["']?[ ,}]*$`)
 // findFiles sets m.borrowed. It includes the files that the needed ones refer to.
 func (m *Controller) findFiles(ctx context.Context, members []*machine.Machine, needed []config.NeededFile) error {
 	m.borrowed = nil
-	queue, err := m.missing(ctx, needed, m.PlannedFiles())
+	planned := m.PlannedFiles()
+	queue, err := m.missing(ctx, needed, planned)
 	errs := []error{err}
 	for i := 0; i < len(queue); i++ {
 		file, err := machine.CommonFile(ctx, members, queue[i].Path)
@@ -86,7 +87,7 @@ func (m *Controller) findFiles(ctx context.Context, members []*machine.Machine, 
 					more = append(more, config.NeededFile{Path: match[1]})
 				}
 			}
-			more, err = m.missing(ctx, more, m.PlannedFiles())
+			more, err = m.missing(ctx, more, planned)
 			queue, errs = append(queue, more...), append(errs, err)
 		}
 	}

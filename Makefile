@@ -137,6 +137,7 @@ bench-eject: build ## Compare ha-eject and ha-join with a minimal script
 
 .PHONY: bench-update
 bench-update: build ## Measure ha-update under load, and with 200 simulated workers (15 minutes; K0S_UPGRADE=/path/to/newer/k0s)
+	$(GO) build -o $(BIN)/ ./test/lab/delay
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpdate ./test/e2e/
 
 .PHONY: bench-reboot

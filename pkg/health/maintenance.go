@@ -1,12 +1,18 @@
 package health
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // Values of kube.DrainAnnotation while ha-update has taken a host out of service.
 const (
 	MaintenanceMark = "kubectl ha-update --start-maintenance"
 	RebootMark      = "kubectl ha-update --reboot"
 )
+
+// BootTime is how long a server may take to reboot.
+const BootTime = 20 * time.Minute
 
 // OutOfService reports whether a value of kube.DrainAnnotation is from ha-update.
 func OutOfService(mark string) bool { return mark == MaintenanceMark || mark == RebootMark }
@@ -49,7 +55,8 @@ func (d *diagnosis) inMaintenance(c Controller) *Finding {
 	}
 	member, _ := c.Member(d.Etcd.Members)
 	f := d.maintenance(member.Argument(), mark)
-	if c.SSH != nil {
+	mayBeBooting := mark == RebootMark && d.Taken.Sub(d.objects().Maintenance.Reboot.Updated) < BootTime
+	if c.SSH != nil && !mayBeBooting {
 		f.Otherwise = d.replace("If it's lost for good", c)[:1]
 	}
 	return &f

@@ -97,7 +97,7 @@ func check(ctx context.Context, op *operation.Operation,
 	k kubeconfig) (*machine.Release, *syncerinstall.Installation, error) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	op.TolerateWorkers()
-	problems := slices.Concat(op.BalancersInMaintenance(), op.Problems(), op.CheckHosts())
+	problems := slices.Concat(op.BalancersInMaintenance().Errors(), op.Problems(), op.CheckHosts())
 	var release *machine.Release
 	var found []error
 	if cp.Seed != nil {

@@ -63,6 +63,10 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 	r.plan = "k0s doesn't work on " + health.List(r.renews) + ". To repair that:\n" + strings.Join(lines, "\n") + "\n"
 	restartAll := func(ctx context.Context) error {
 		for _, u := range updates {
+			if hasRecovered(ctx, s, u.Controller) { // it has clients again, so the update has to drain it
+				r.renews = slices.DeleteFunc(r.renews, func(name string) bool { return name == u.Name() })
+				continue
+			}
 			a := newAttempt(cp, u, nil)
 			write := step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
 			restart := cp.RestartFailed(u.Controller, write)
@@ -78,6 +82,13 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 		controlplane.AwaitRepaired("Wait for the controllers", cp, controllers),
 	}
 	return r, nil
+}
+
+// hasRecovered reports whether a controller's API server or etcd was down in the snapshot, and works now.
+func hasRecovered(ctx context.Context, s *health.Snapshot, m *controlplane.Controller) bool {
+	down := health.Diagnose(s).Findings.With(health.APIServerDown, health.EtcdDown)
+	wasDown := slices.ContainsFunc(down, func(f health.Finding) bool { return slices.Contains(f.Hosts, m.Name()) })
+	return wasDown && m.Ready(ctx) == nil
 }
 
 // checkRepair returns an error if a failed controller can't get the settings in the cluster file.

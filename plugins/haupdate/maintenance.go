@@ -35,16 +35,11 @@ func checkCluster(ctx context.Context, op *operation.Operation) []error {
 }
 
 // checkAlone returns an error for each controller or load balancer that's out of service, except for these hosts.
-func checkAlone(ctx context.Context, op *operation.Operation, own []*server) []error {
-	var none operation.DrainFlags
-	var problems []error
-	for _, s := range slices.Concat(controllerServers(ctx, op, none), balancerServers(ctx, op, none)) {
-		if health.OutOfService(s.mark) && !s.isAmong(own) {
-			problems = append(problems, fmt.Errorf("%s is out of service: to put it back first, run `%s`", s.name,
-				endCommand(op, s)))
-		}
+func checkAlone(op *operation.Operation, own []*server) []error {
+	isOwn := func(f health.Finding) bool {
+		return slices.ContainsFunc(own, func(s *server) bool { return slices.ContainsFunc(f.Hosts, s.isCalled) })
 	}
-	return problems
+	return slices.DeleteFunc(append(health.InMaintenance(op.Snapshot), op.BalancersInMaintenance()...), isOwn).Errors()
 }
 
 func endCommand(op *operation.Operation, s *server) string {
@@ -83,7 +78,7 @@ func (o *Options) startMaintenance(ctx context.Context, op *operation.Operation)
 	if err != nil {
 		return op.Preflight(ctx, append(problems, err))
 	}
-	problems = slices.Concat(problems, checkAlone(ctx, op, []*server{s}), machine.Problems(s.problem))
+	problems = slices.Concat(problems, checkAlone(op, []*server{s}), machine.Problems(s.problem))
 	if len(problems) == 0 {
 		problems = machine.Problems(errors.Join(s.checkLeave(ctx), s.checkBoot(), s.check(ctx)))
 	}

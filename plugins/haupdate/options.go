@@ -13,6 +13,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -46,7 +47,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Reboot, "reboot", "", "reboot the hosts instead: always, or if-needed")
 	flags.Lookup("reboot").NoOptDefVal = always
 	flags.StringVar(&o.Command, "run", "", "shell command to run as root on each host before its reboot")
-	flags.DurationVar(&o.BootTimeout, "boot-timeout", 20*time.Minute, "how long a host may take to reboot")
+	flags.DurationVar(&o.BootTimeout, "boot-timeout", health.BootTime, "how long a host may take to reboot")
 	flags.StringVar(&o.StartMaintenance, "start-maintenance", "", "take this host out of service instead")
 	flags.StringVar(&o.EndMaintenance, "end-maintenance", "", "put this host back in service instead")
 	flags.StringArrayVar(&o.Kubeconfigs, "kubeconfig", nil,

@@ -143,18 +143,26 @@ func (r *reboot) prepare(ctx context.Context, s *server) (needed bool, err error
 	if err := s.check(ctx); err != nil {
 		return false, err
 	}
-	if err = s.takeOut(ctx, cp, health.RebootMark); err != nil {
-		err = r.skipWorker(s, err)
-	} else if needed, err = r.runCommand(ctx, s); err == nil && !needed {
+	giveUp := func(cause error) error {
+		if ctx.Err() != nil { // the next run continues with this host
+			return cause
+		}
+		return errors.Join(cause, s.putBack(ctx, cp))
+	}
+	if err := s.takeOut(ctx, cp, health.RebootMark); err != nil {
+		return false, giveUp(r.skipWorker(s, err))
+	}
+	needed, err = r.runCommand(ctx, s)
+	switch {
+	case err != nil:
+		return false, giveUp(err)
+	case !needed:
 		return false, r.finish(ctx, s)
 	}
-	if needed {
-		err = s.run(ctx, cp, []step.Step{{Run: s.check}, {Run: s.release}})
+	if err := s.run(ctx, cp, []step.Step{{Run: s.check}, {Run: s.release}}); err != nil {
+		return false, giveUp(err)
 	}
-	if needed && err == nil || ctx.Err() != nil {
-		return err == nil, err
-	}
-	return false, errors.Join(err, s.putBack(ctx, cp))
+	return true, nil
 }
 
 // skipWorker continues without a worker that can't be taken out of service. For other hosts, it returns the error.

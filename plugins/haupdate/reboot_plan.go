@@ -110,19 +110,26 @@ func (r *reboot) awaitInterrupted(ctx context.Context) error {
 		return nil
 	}
 	op.Settings.Report.Info("waiting until the reboot has finished on " + namesOf(pending))
-	err := host.Each(ctx, pending, 0, func(ctx context.Context, s *server) error {
-		for start := time.Now(); time.Since(start) < shutdownDelay; {
-			if !errors.Is(op.CheckRebooted(ctx, s.entry, r.bootBefore(s)), operation.ErrNotRebooted) {
-				return r.awaitBoot(ctx, s)
-			}
-			time.Sleep(time.Second)
-		}
-		return nil
-	})
-	if err != nil {
+	if err := host.Each(ctx, pending, 0, r.awaitBootIfBegun); err != nil {
 		return err
 	}
 	return op.Reconnect(ctx)
+}
+
+// awaitBootIfBegun is like awaitBoot, but doesn't wait for a host that keeps running.
+func (r *reboot) awaitBootIfBegun(ctx context.Context, s *server) error {
+	waiting, cancel := context.WithTimeout(ctx, shutdownDelay)
+	defer cancel()
+	stillRunning := kube.Wait(waiting, time.Second, func(context.Context) error {
+		if err := r.op.CheckRebooted(ctx, s.entry, r.bootBefore(s)); errors.Is(err, operation.ErrNotRebooted) {
+			return err
+		}
+		return nil
+	})
+	if stillRunning != nil {
+		return ctx.Err()
+	}
+	return r.awaitBoot(ctx, s)
 }
 
 // choose sets r.selected, and returns these hosts.
@@ -143,15 +150,17 @@ func (r *reboot) choose(ctx context.Context) (hosts []*server, problems []error)
 	if len(r.Hosts) == 0 {
 		hosts = machine.Filter(all, r.canWorkOn)
 	}
-	for _, s := range hosts {
+	err := machine.Each(ctx, hosts, r.op.Settings.Parallel, func(ctx context.Context, s *server) error {
 		needed, err := r.isNeeded(ctx, s)
-		if needed && !slices.Contains(r.selected, s.key()) {
+		if needed {
+			r.mu.Lock()
+			defer r.mu.Unlock()
 			r.selected = append(r.selected, s.key())
 		}
-		problems = append(problems, machine.Problems(s.At(err))...)
-	}
+		return err
+	})
 	interrupted := machine.Filter(hosts, func(s *server) bool { return s.mark == health.RebootMark })
-	return hosts, append(problems, checkAlone(ctx, r.op, interrupted)...)
+	return hosts, slices.Concat(problems, machine.Problems(err), checkAlone(r.op, interrupted))
 }
 
 // canWorkOn warns about a host that the run has to leave out.

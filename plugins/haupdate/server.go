@@ -142,7 +142,7 @@ func controllerServers(_ context.Context, op *operation.Operation, drain operati
 	for _, m := range slices.Concat(cp.Controllers(), cp.Unreachable()) {
 		member, _ := m.Seen.Member(op.Snapshot.Etcd.Members)
 		s := &server{
-			entry: m.Entry.Conn, name: m.Seen.Name, aliases: []string{member.Name, m.Entry.Address()}, conn: m.Conn,
+			entry: m.Entry.Conn, name: m.Seen.Name, aliases: []string{member.Argument(), m.Entry.Address()}, conn: m.Conn,
 			facts: m.Facts, problem: m.Problem, services: []string{m.ServiceName()},
 			busy: member.ID == op.Snapshot.Etcd.Leader(), stop: m.Stop,
 			setMark: func(ctx context.Context, k *kube.Cluster, by string) error {

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -100,7 +101,11 @@ func checkSystem(ctx context.Context, u *drift.Update) error {
 	if err != nil || len(rejections) == 0 {
 		return err
 	}
-	known, err := u.K0s.Rejections(ctx, u.Entry.IsController(), u.Entry.RunsKubelet())
+	var known []k0s.Rejection
+	// If the user has already replaced the binary, the running one can't be asked. It has passed its checks, though.
+	if k0s.SameVersion(u.Service.Version, u.Facts.K0sVersion) || slices.ContainsFunc(u.Service.Args, ignoresChecks) {
+		known, err = u.K0s.Rejections(ctx, u.Entry.IsController(), u.Entry.RunsKubelet())
+	}
 	for _, r := range rejections {
 		isKnown := slices.ContainsFunc(known, func(old k0s.Rejection) bool { return old.Name == r.Name })
 		if !isKnown && !slices.Contains(machine.Paths(u.Files), r.Subject) {
@@ -111,22 +116,26 @@ func checkSystem(ctx context.Context, u *drift.Update) error {
 	return err
 }
 
+func ignoresChecks(flag string) bool {
+	return strings.TrimSuffix(flag, "=true") == "--ignore-pre-flight-checks"
+}
+
 // copyBundles copies image bundles to all hosts, and imports them. The first controller with a new version already
-// starts new pods everywhere.
+// starts new pods everywhere. So the run stops if a copy fails, even on a worker.
 func copyBundles(title string, s *machine.Settings, hosts []*drift.Update) step.Step {
 	bundles := func(u *drift.Update) []machine.Copy {
 		images := path.Join(u.Entry.DataDirOrDefault(), "images")
 		return machine.Filter(u.Files, func(c machine.Copy) bool { return path.Dir(c.Path) == images })
 	}
 	due := func() []*drift.Update {
-		return machine.Filter(hosts, func(u *drift.Update) bool { return len(bundles(u)) > 0 })
+		return machine.Filter(hosts, func(u *drift.Update) bool { return u.Works() && len(bundles(u)) > 0 })
 	}
 	return step.Step{
 		ID:    "copy-bundles",
 		Title: title,
 		Skip:  step.SkipIfNone(due, "there are no new ones"),
 		Run: func(ctx context.Context) error {
-			return each(ctx, s, due(), func(ctx context.Context, u *drift.Update) error {
+			return machine.Each(ctx, due(), s.Parallel, func(ctx context.Context, u *drift.Update) error {
 				for _, bundle := range bundles(u) {
 					if err := u.PutFile(ctx, s, bundle.Entry); err != nil {
 						return err

@@ -118,7 +118,7 @@ const maxFailures = 20
 // String returns the report as text.
 func (r Report) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d of %d requests failed in %s; longest gap %s, p50 %s, p99 %s; %d watches ended, %d told to come again",
+	fmt.Fprintf(&b, "%d of %d requests failed in %s; longest gap %s, p50 %s, p99 %s; %d watches ended, %d retries",
 		r.failed(), r.Requests, round(r.Took), round(r.LongestGap), round(r.P50), round(r.P99), r.Watches, r.Told)
 	for i, f := range r.Failures {
 		if i == maxFailures {

@@ -116,11 +116,11 @@ func TestBenchUpgrade(t *testing.T) {
 	if isOld {
 		format = oldFormat
 	}
-	nodes := worker(workers...)
+	nodes := append(controllerWorker(guide[2]), worker(workers...)...)
 	for i := range nodes {
 		nodes[i].more = []string{`files: [{dst: ` + dropIn + `, data: "` + format + `"}]`}
 	}
-	s.write(clusterFile{members: append(controller(guide...), nodes...)})
+	s.write(clusterFile{members: append(controller(guide[:2]...), nodes...)})
 	s.mustInit()
 	s.checkUpdated()
 	probe := s.serveWeb(workers[0])
@@ -137,7 +137,13 @@ func TestBenchUpgrade(t *testing.T) {
 	version, err := exec.Command(newer, "version").Output()
 	s.must(err)
 	s.editFile("  k0s:\n", "  k0s:\n    version: "+string(version))
-	s.editFile("files: [", `files: [{src: "`+s.serve(s.path("bundle.tar"))+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
+	const nowhere = "http://127.0.0.1:1/k0s"
+	s.editFile("files: [", `files: [{src: "`+nowhere+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
+	s.update(1)
+	if now := s.sh(guide[0], "k0s version"); now == strings.TrimSpace(string(version)) {
+		t.Fatal("a controller was upgraded, although the workers have no bundle")
+	}
+	s.editFile(nowhere, s.serve(s.path("bundle.tar")))
 
 	s.whileServing(probe, func() { s.underLoad(func() { s.says(s.update(0), "importing images") }) })
 	s.sh(workers[1], "ls /var/lib/k0s/images/k0s-v1.*-"+runtime.GOARCH)

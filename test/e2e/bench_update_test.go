@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
@@ -48,6 +50,28 @@ func TestBenchUpdate(t *testing.T) {
 		s.editFile(current, next)
 		current = next
 	})
+}
+
+// TestBenchUpdateDistant counts the 503 responses of API servers that shut down, with 20 ms between the hosts. They hit
+// requests that are on their way when the server tells its clients to reconnect. The first retry has to succeed.
+func TestBenchUpdateDistant(t *testing.T) {
+	s := newSite(t, "guide")
+	s.write(clusterFile{members: controller(guide...)})
+	s.mustInit()
+	s.delay(20 * time.Millisecond)
+	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
+	s.must(err)
+	const oneRetry = 1900 * time.Millisecond // the header asks for a pause of one second
+	load, err := apiload.Start(t.Context(), apiload.Config{API: config, Clients: 3, ClientRate: 30, Timeout: oneRetry})
+	s.must(err)
+	s.writeAPIArguments("event-ttl: 2h")
+	s.killedAt("update-controllers: restarting", haUpdate, "--yes")
+	s.update(0)
+	report := load.Stop()
+	t.Log(report)
+	if len(report.Failures) > 0 {
+		t.Error("requests failed")
+	}
 }
 
 // TestBenchUpdateWorkers measures a dry run with 200 workers. They're simulated: SSH servers in this process repeat the responses of one real

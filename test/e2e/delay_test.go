@@ -27,3 +27,17 @@ func (s *site) delayPackets(h *lab.Host, by time.Duration, to ...netip.Addr) {
 		timeout 10 sh -c 'until ip route show table all | grep -q lab-delay; do sleep 0.05; done'`)
 	s.t.Cleanup(func() { _, _ = h.Exec(context.Background(), "systemctl stop delay", nil) }) // fails after a restart
 }
+
+// delay sets the round-trip time between the hosts, until the test ends or a host restarts.
+func (s *site) delay(roundTrip time.Duration) {
+	s.t.Logf("%s between the hosts", roundTrip)
+	for _, h := range s.Hosts() {
+		var others []netip.Addr
+		for _, other := range s.Hosts() {
+			if other.Name() != h.Name() {
+				others = append(others, other.Address())
+			}
+		}
+		s.delayPackets(h, roundTrip/2, others...)
+	}
+}

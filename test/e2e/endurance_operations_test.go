@@ -41,7 +41,7 @@ type command struct {
 func hostFaults(f fault) bool { return f.on != nil }
 
 var operations = []operation{
-	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 8 * time.Second})},
+	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 3 * time.Second})},
 	{name: "ha-join", from: 3, to: 4, prepare: func(r *round) command {
 		joiner := r.spare()
 		return command{
@@ -137,7 +137,8 @@ func (r *round) rebooting() command {
 // removingLearner adds a learner that never starts, like a failed join.
 func (r *round) removingLearner() command {
 	c := command{plugin: etcdMembers, takes: 4 * time.Second}
-	client, peer := r.etcd(r.members[0]), "https://"+r.host(r.spare()).Address().String()+":2380"
+	r.broken = []string{r.spare()}
+	client, peer := r.etcd(r.members[0]), "https://"+r.host(r.broken[0]).Address().String()+":2380"
 	r.eventually("etcd accepts a learner", func(ctx context.Context) error {
 		added, err := client.MemberAddAsLearner(ctx, []string{peer})
 		if err == nil {
@@ -151,6 +152,7 @@ func (r *round) removingLearner() command {
 // promotingLearner kills ha-join before it promotes its learner. k0s does that too after a while, so it may be faster than the command.
 func (r *round) promotingLearner() command {
 	joiner := r.spare()
+	r.broken = []string{joiner}
 	join := command{plugin: haJoin, args: []string{r.target(joiner)}}
 	r.killedAt("join: joining etcd", join.plugin, join.args...)
 	r.eventually("the learner has started", func(context.Context) error {

@@ -8,7 +8,6 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"net/netip"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -150,16 +149,4 @@ func completed(run result) bool { return run.code == 0 }
 // moment returns a random duration that's shorter than the command usually takes.
 func (r *round) moment(c command) time.Duration {
 	return 50*time.Millisecond + time.Duration(r.random.Int64N(int64(c.takes)))
-}
-
-// delay sets the round-trip time between the hosts, until the round ends or a host restarts.
-func (r *round) delay(roundTrip time.Duration) {
-	r.t.Logf("%s between the hosts", roundTrip)
-	for _, h := range r.Hosts() {
-		var others []netip.Addr
-		for _, name := range without(anyHost, h.Name()) {
-			others = append(others, r.host(name).Address())
-		}
-		r.delayPackets(h, roundTrip/2, others...)
-	}
 }

@@ -118,14 +118,18 @@ func TestEncryption(t *testing.T) {
 	s.sh("cp5", "k0s kubectl get secrets -A && stat -c %U:%a /etc/k0s/encryption.yaml | grep -x kube-apiserver:600")
 }
 
-// TestStartThatCrashes starts a controller whose API server can't read a file. The command must not wait until --timeout.
+// TestStartThatCrashes starts a controller whose API server rejects a file. The command must not wait until --timeout.
 func TestStartThatCrashes(t *testing.T) {
 	s := newSite(t, guide[0], loadBalancer)
-	s.write(clusterFile{members: controller(guide[0])})
+	const policy = "/etc/k0s/audit/policy.yaml"
+	hosts := controller(guide[0])
+	hosts[0].more = []string{`files: [{dst: ` + policy + `, data: nonsense, user: kube-apiserver, perm: "0600", dirPerm: "0700"}]`}
+	s.write(clusterFile{members: hosts})
 	s.editFile("api: {", "api: {extraArgs: {audit-policy-file: /missing.yaml}, ")
 	s.mustFailSafely([]string{"/missing.yaml"})
-	s.editFile("/missing.yaml", "/etc/issue")
-	s.says(s.haInit(), "kube-apiserver doesn't start", "/etc/issue")
+	s.editFile("/missing.yaml", policy)
+	s.says(s.haInit(), "kube-apiserver doesn't start", policy)
+	s.sh(guide[0], "setpriv --reuid=kube-apiserver cat "+policy)
 }
 
 // TestDefragLarge defragments a database that blocks its member for seconds, while clients send requests.

@@ -71,6 +71,8 @@ func TestWorkers(t *testing.T) {
 		allow := s.protectedPod(first)
 		s.editFile(k0sExecutable, s.otherK0s(k0sExecutable))
 		s.says(s.update(3, "--dry-run"), "default/protected", "--force")
+		s.says(s.update(3, "--dry-run", "--force"), "default/protected", "--delete-emptydir-data")
+		s.editFile("  k0s:\n", "  options: {drain: {deleteEmptyDirData: true}}\n  k0s:\n")
 		before := s.sh(first, "systemctl show -p MainPID k0sworker")
 		s.killedAt("update-workers: Cannot evict", haUpdate, "--yes", "--force")
 		s.says(s.update(1, "--force", "--timeout=40s"), "disruption budget")
@@ -107,12 +109,13 @@ func TestWorkers(t *testing.T) {
 	})
 }
 
-// protectedPod runs a pod that a PodDisruptionBudget protects until allow is called.
+// protectedPod runs a pod with an emptyDir volume, which a PodDisruptionBudget protects until allow is called.
 func (s *site) protectedPod(node string) (allow func()) {
 	client, ctx := s.api().Client, s.t.Context()
 	meta := metav1.ObjectMeta{Name: "protected", Labels: map[string]string{"app": "protected"}}
 	_, err := client.CoreV1().Pods("default").Create(ctx, &corev1.Pod{ObjectMeta: meta, Spec: corev1.PodSpec{
 		NodeName: node, Containers: []corev1.Container{{Name: "pause", Image: s.pauseImage(node)}},
+		Volumes: []corev1.Volume{{Name: "scratch", VolumeSource: corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}}},
 	}}, metav1.CreateOptions{})
 	s.must(err)
 	budgets := client.PolicyV1().PodDisruptionBudgets("default")

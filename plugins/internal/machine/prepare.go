@@ -155,9 +155,17 @@ func modeOf(f *config.UploadFile, otherwise fs.FileMode) fs.FileMode {
 
 func octal(mode fs.FileMode) string { return "0" + strconv.FormatUint(uint64(mode), 8) }
 
-// makeDirCommand returns a command that creates the file's directory. An existing directory keeps its mode.
+// makeDirCommand returns a command that creates the file's directory. An existing directory keeps its mode and owner.
+// A new one belongs to root, unless the file's owner couldn't enter it then.
 func makeDirCommand(f *config.UploadFile, file string) shell.Command {
-	return shell.Script(shell.FileFunctions+`make_dir "$@"`, path.Dir(file), cmp.Or(f.DirPerm, "0755"))
+	mode := cmp.Or(f.DirPerm, "0755")
+	create := shell.Script(shell.FileFunctions+`locate "$1"; [ ! -d "$real/" ] || exit 0; make_dir "$@"`,
+		path.Dir(file), mode)
+	perm, _ := strconv.ParseUint(mode, 8, 32) // pkg/config rejects invalid values
+	if othersEnter := perm&1 != 0; othersEnter || f.User == "" && f.Group == "" {
+		return create
+	}
+	return shell.And(create, shell.Format(`chown -h %s "./${real##*/}"`, f.User+":"+f.Group))
 }
 
 func (m *Machine) makeDir(ctx context.Context, f *config.UploadFile, file string) error {

@@ -97,11 +97,11 @@ func (op *Operation) Admit(ctx context.Context) error {
 	return op.Preflight(ctx, obstacles.Errors())
 }
 
-// BalancersInMaintenance returns an error for each load balancer that's out of service.
-func (op *Operation) BalancersInMaintenance() []error {
+// BalancersInMaintenance returns a finding for each load balancer that's out of service.
+func (op *Operation) BalancersInMaintenance() health.Findings {
 	var addresses []string
 	for _, h := range op.LoadBalancer.Config.Hosts {
 		addresses = append(addresses, h.Conn.Address())
 	}
-	return health.BalancersInMaintenance(op.Snapshot, addresses).Errors()
+	return health.BalancersInMaintenance(op.Snapshot, addresses)
 }

@@ -41,6 +41,9 @@ func TestEndurance(t *testing.T) {
 	localSyncer := !pods || s.simulated() // otherwise, its pods are running
 	if localSyncer {
 		s.syncerKey()
+		// Like a pod, it needs kubernetes.default if a restore replaces all controllers that it knows.
+		t.Setenv("KUBERNETES_SERVICE_HOST", s.virtualAddress())
+		t.Setenv("KUBERNETES_SERVICE_PORT", "6443")
 		s.startSyncer(s.serviceAccount(), "one", (&syncerRig{site: s}).balancersFlag(), "--resync=10s")
 	}
 

@@ -138,8 +138,8 @@ func TestBenchUpgrade(t *testing.T) {
 	s.must(err)
 	s.editFile("  k0s:\n", "  k0s:\n    version: "+string(version))
 	const nowhere = "http://127.0.0.1:1/k0s"
-	s.editFile("files: [", `files: [{src: "`+nowhere+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
-	s.update(1)
+	s.editFile(" files: [", ` files: [{src: "`+nowhere+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
+	s.says(s.update(1), nowhere)
 	if now := s.sh(guide[0], "k0s version"); now == strings.TrimSpace(string(version)) {
 		t.Fatal("a controller was upgraded, although the workers have no bundle")
 	}

@@ -255,23 +255,22 @@ func (r *reboot) reconnect(ctx context.Context) error {
 // nodeDelay is how long Nodes may take to become ready after the API was down.
 const nodeDelay = 90 * time.Second
 
-// refresh observes the control plane again after a batch. Nodes that aren't ready then are left out.
+// refresh observes the control plane again after a batch. For a while, it waits for Nodes that were ready before.
 func (r *reboot) refresh(ctx context.Context) error {
-	waiting, cancel := context.WithTimeout(ctx, nodeDelay)
-	defer cancel()
-	_ = kube.Wait(waiting, time.Second, func(ctx context.Context) error {
-		nodes, err := r.op.ControlPlane.Nodes(ctx)
-		for _, n := range nodes {
-			if !n.Ready && slices.Contains(r.ready, n.Name) {
-				return errors.New(n.Problem)
+	patience := time.Now().Add(min(nodeDelay, r.op.Settings.Timeout/2))
+	return r.op.Settings.AwaitEvery(ctx, time.Second, "the API responds", func(context.Context) error {
+		r.op.Refresh(ctx)
+		objects := r.op.Snapshot.Objects
+		if err := objects.CheckUpgrade(); err != nil {
+			return err
+		}
+		for _, n := range objects.Nodes {
+			if !n.Ready && slices.Contains(r.ready, n.Name) && time.Now().Before(patience) {
+				return fmt.Errorf("the Node %s isn't ready", n.Name)
 			}
 		}
-		return err
-	})
-	return r.op.Settings.Await(ctx, "the API responds", func(context.Context) error {
-		r.op.Refresh(ctx)
-		r.ready = readyNodes(r.op.Snapshot.Objects.Nodes)
-		return r.op.Snapshot.Objects.CheckUpgrade()
+		r.ready = readyNodes(objects.Nodes)
+		return nil
 	})
 }
 

@@ -211,7 +211,8 @@ func (s *server) addNodeSteps(cp *controlplane.ControlPlane, m *machine.Machine,
 	case n.Ready || n.NoNetwork:
 		s.leave = append(s.leave, drain)
 	case !health.OutOfService(s.mark): // its kubelet can't stop pods
-		s.addProblem(errors.New("its Node isn't ready, so it can't be drained: repair it, or use --skip-drain"))
+		s.addProblem(fmt.Errorf("can't drain the Node %s, because it isn't ready: %s: repair it, or use --skip-drain",
+			n.Name, n.Problem))
 	}
 	await := func(ctx context.Context) error {
 		nodes, err := cp.Nodes(ctx)

@@ -4,6 +4,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
 
@@ -37,8 +39,22 @@ const webService = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web
 // serveWeb starts webService. The function that it returns connects to all of its ready endpoints, like kube-proxy would.
 func (s *site) serveWeb(node string) (probe func(context.Context) error) {
 	s.sh(guide[0], "k0s kubectl apply -f - <<'END'\n"+strings.Replace(webService, "IMAGE", s.pauseImage(node), 1)+"\nEND")
-	s.sh(guide[0], "k0s kubectl rollout status --timeout=3m deployment/web")
 	api := s.api()
+	// k0s v1.36.3 can create a new Node's Lease without a time. The controller manager then ignores the renewals, and
+	// marks the Node as not ready for a few seconds, 50 s after it has joined.
+	s.eventually("the Nodes are past their first minute", func(ctx context.Context) error {
+		nodes, err := api.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		for _, n := range nodes.Items {
+			if time.Since(n.CreationTimestamp.Time) < time.Minute || !kube.NodeOf(&n).Ready {
+				return errors.New(n.Name)
+			}
+		}
+		return nil
+	})
+	s.sh(guide[0], "k0s kubectl rollout status --timeout=3m deployment/web")
 	return func(ctx context.Context) error {
 		list, err := api.Client.DiscoveryV1().EndpointSlices("default").List(ctx, metav1.ListOptions{LabelSelector: "kubernetes.io/service-name=web"})
 		if err != nil {

@@ -222,7 +222,7 @@ func situations() []situation {
 		{"a reboot was interrupted", Maintenance, func(s healthy) { s.Objects.EtcdMembers[1].DrainedBy = RebootMark }},
 		{"a controller is still booting", Maintenance, func(s healthy) {
 			s.Objects.EtcdMembers[1].DrainedBy, s.Objects.Maintenance.Reboot.Updated = RebootMark, s.Taken
-			s.powerOff(1)
+			s.powerOff(0)
 		}},
 		{"a worker is off for maintenance", Maintenance, func(s healthy) {
 			s.Workers = []Host{{Name: "w1", Node: "w1", SSH: &Cause{Unreachable, "no route to host"}}}

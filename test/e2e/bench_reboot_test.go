@@ -101,19 +101,35 @@ func TestBenchReboot(t *testing.T) {
 			sent += s.underLoadAt(s.virtualAddress(), func() { s.update(0, slices.Concat([]string{"--reboot"}, guide, workers)...) }).Requests
 		})
 	}
-
-	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
-	s.must(err)
-	load, err := apiload.Start(t.Context(), apiload.Defaults(config))
-	s.must(err)
-	s.update(0, append([]string{"--reboot"}, both...)...)
-	report := load.Stop()
-	t.Logf("load balancers: %s", report)
-	if report.LongestGap > 200*time.Millisecond {
-		t.Errorf("no request succeeded for %s", report.LongestGap)
-	}
+	s.rebootBalancers(both)
 	s.checkSchedulable()
 	s.checkUpdated()
+}
+
+// TestBenchRebootLoadBalancers measures the time without an API while two load balancers reboot. It has no kubelets. On
+// two cores, those cause longer gaps than the virtual address does.
+func TestBenchRebootLoadBalancers(t *testing.T) {
+	both := []string{loadBalancer, secondBalancer}
+	s := newSite(t, "guide", secondBalancer)
+	s.write(clusterFile{members: controller(guide...), balancers: both, address: s.virtualAddress()})
+	s.mustInit()
+	for range 4 {
+		if gap := s.rebootBalancers(both); gap > 200*time.Millisecond {
+			t.Errorf("no request succeeded for %s", gap)
+		}
+	}
+}
+
+// rebootBalancers reboots load balancers under load, and returns the longest time in which no request succeeded.
+func (s *site) rebootBalancers(names []string) time.Duration {
+	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
+	s.must(err)
+	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
+	s.must(err)
+	s.update(0, append([]string{"--reboot"}, names...)...)
+	report := load.Stop()
+	s.t.Logf("load balancers: %s", report)
+	return report.LongestGap
 }
 
 // TestBenchUpgrade upgrades controllers and workers from K0S_BINARY to K0S_UPGRADE, while they run pods.

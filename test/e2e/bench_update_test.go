@@ -53,7 +53,7 @@ func TestBenchUpdate(t *testing.T) {
 }
 
 // TestBenchUpdateDistant counts the 503 responses of API servers that shut down, with 20 ms between the hosts. They hit
-// requests that are on their way when the server tells its clients to reconnect. The first retry has to succeed.
+// requests that arrive just before the server tells its clients to reconnect. The first retry has to succeed.
 func TestBenchUpdateDistant(t *testing.T) {
 	s := newSite(t, "guide")
 	s.write(clusterFile{members: controller(guide...)})

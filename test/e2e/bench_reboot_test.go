@@ -114,14 +114,12 @@ func TestBenchRebootLoadBalancers(t *testing.T) {
 	s.write(clusterFile{members: controller(guide...), balancers: both, address: s.virtualAddress()})
 	s.mustInit()
 	for range 4 {
-		if gap := s.rebootBalancers(both); gap > 200*time.Millisecond {
-			t.Errorf("no request succeeded for %s", gap)
-		}
+		s.rebootBalancers(both)
 	}
 }
 
-// rebootBalancers reboots load balancers under load, and returns the longest time in which no request succeeded.
-func (s *site) rebootBalancers(names []string) time.Duration {
+// rebootBalancers reboots load balancers under load, and checks how long no request succeeds.
+func (s *site) rebootBalancers(names []string) {
 	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
 	s.must(err)
 	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
@@ -129,7 +127,9 @@ func (s *site) rebootBalancers(names []string) time.Duration {
 	s.update(0, append([]string{"--reboot"}, names...)...)
 	report := load.Stop()
 	s.t.Logf("load balancers: %s", report)
-	return report.LongestGap
+	if report.LongestGap > 200*time.Millisecond {
+		s.t.Errorf("no request succeeded for %s", report.LongestGap)
+	}
 }
 
 // TestBenchUpgrade upgrades controllers and workers from K0S_BINARY to K0S_UPGRADE, while they run pods.

@@ -62,25 +62,24 @@ func TestPrepare(t *testing.T) {
 	}
 	did := `run hostnamectl set-hostname CP-1 2>/dev/null || { echo CP-1 >/etc/hostname && hostname CP-1; }
 run set -- /etc 0755
-MKDIR
+locate "$1"; [ ! -d "$real/" ] || exit 0; make_dir "$@"
 write /etc/motd
 run set -- /etc/motd OPEN && chown root:adm "$opened" && chmod 0600 "$opened"
 run set -- /var/lib/k0s/images 0750
-MKDIR
+locate "$1"; [ ! -d "$real/" ] || exit 0; make_dir "$@"
 upload /var/lib/k0s/images/a.tar
 run set -- /var/lib/k0s/images/a.tar OPEN && chmod 0640 "$opened"
 run set -- /root 0755
-MKDIR
+locate "$1"; [ ! -d "$real/" ] || exit 0; make_dir "$@"
 upload /root/secret
 run set -- /root/secret OPEN && chmod 0400 "$opened"
 run set -- /root 0755
-MKDIR
+locate "$1"; [ ! -d "$real/" ] || exit 0; make_dir "$@"
 run set -- /root/x
 DOWNLOAD && chmod 0700 "$part" && end_file`
 	got := strings.ReplaceAll(h.Did(), shell.FileFunctions, "")
 	got = regexp.MustCompile(`(?s)\w{64}\nopen_file.*?try again"`).ReplaceAllString(got, "OPEN")
 	got = regexp.MustCompile(`locate_name.*fi; \}`).ReplaceAllString(got, "DOWNLOAD")
-	got = regexp.MustCompile(`locate .*make_dir.*`).ReplaceAllString(got, "MKDIR")
 	if got != did {
 		t.Errorf("did:\n%s", got)
 	}

@@ -157,7 +157,7 @@ bench-failover: build ## Measure failover between two load balancers
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchFailover ./test/e2e/
 
 .PHONY: bench-recover
-bench-recover: build ## Measure recovery after losing two of three controllers
+bench-recover: build ## Measure recovery after losing two of three controllers, and restores (K0S_UPGRADE also undoes an upgrade)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchRecover ./test/e2e/
 
 .PHONY: bench-cost

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"path"
@@ -59,4 +60,13 @@ func (o Object) EncryptionConfig() string {
 		}
 	}
 	return last
+}
+
+// StorageFlags returns the flags that an API server needs to understand the cluster's data, besides the encryption keys.
+func (o Object) StorageFlags() []string {
+	ranges := cmp.Or(o.text("spec", "network", "serviceCIDR"), "10.96.0.0/12") // k0s's default
+	return []string{
+		"--service-cluster-ip-range=" + ranges,
+		"--etcd-prefix=" + cmp.Or(o.text("spec", "api", "extraArgs", "etcd-prefix"), "/registry"),
+	}
 }

@@ -2,62 +2,65 @@ package etcd
 
 import (
 	"bytes"
+	"context"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"go.etcd.io/bbolt"
 )
 
+func (f *memoryFiles) WriteDatabase(_ context.Context, offset int, data []byte) error {
+	f.db = append(f.db, make([]byte, max(0, offset+len(data)-len(f.db)))...)
+	copy(f.db[offset:], data)
+	return nil
+}
+
+// TestAdvanceRevision changes each database three times, and lets bbolt check and change it.
 func TestAdvanceRevision(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "snapshot.db")
-	inDatabase := func(do func(*bbolt.Tx) error) {
+	const now = 1_800_000_000_000
+	for _, members := range []int{1, 3, 100} {
+		files := &memoryFiles{db: databaseWith(t, members, 7)}
+		for _, c := range []struct{ clock, want uint64 }{{now, now}, {now + 5, now + 5}, {now, now + 5 + revisionStep}} {
+			if err := AdvanceRevision(t.Context(), files, time.UnixMilli(int64(c.clock))); err != nil {
+				t.Fatal(err)
+			}
+			files.db = changeDatabase(t, files.db, func(tx *bbolt.Tx) error {
+				for err := range tx.Check() {
+					t.Error(err)
+				}
+				meta := tx.Bucket([]byte("meta"))
+				if got := meta.Get([]byte("finishedCompactRev")); !bytes.Equal(got, revisionKey(c.want)) {
+					t.Errorf("the revision is %x, want %x", got, c.want)
+				}
+				if got := tx.Bucket([]byte("members")).Stats().KeyN; got != members || meta.Get([]byte("consistent_index")) == nil {
+					t.Errorf("%d of %d members are left, or the index is gone", got, members)
+				}
+				return meta.Put([]byte("term"), []byte("changed"))
+			})
+		}
+	}
+	if err := AdvanceRevision(t.Context(), &memoryFiles{db: make([]byte, 8192)}, time.Now()); err == nil {
+		t.Error("it has changed a file that isn't a database")
+	}
+}
+
+func changeDatabase(t *testing.T, content []byte, change func(*bbolt.Tx) error) []byte {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "db")
+	must := func(err error) {
 		t.Helper()
-		db, err := bbolt.Open(path, 0o600, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := db.Update(do); err != nil {
-			t.Fatal(err)
-		}
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
 	}
-	inDatabase(func(tx *bbolt.Tx) error {
-		revisions, err := tx.CreateBucket([]byte("key"))
-		if err != nil {
-			return err
-		}
-		if _, err := tx.CreateBucket([]byte("meta")); err != nil {
-			return err
-		}
-		return revisions.Put(revisionKey(41), []byte("value"))
-	})
-	if err := appendChecksum(path); err != nil {
-		t.Fatal(err)
-	}
-	if err := AdvanceRevision(path); err != nil {
-		t.Fatal(err)
-	}
-	changed, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := ReadSnapshot(bytes.NewReader(changed)); err != nil {
-		t.Error(err)
-	}
-	inDatabase(func(tx *bbolt.Tx) error {
-		want := revisionKey(41 + revisionStep)
-		if last, _ := tx.Bucket([]byte("key")).Cursor().Last(); !bytes.Equal(last, want) {
-			t.Errorf("last revision: got %x, want %x", last, want)
-		}
-		if compacted := tx.Bucket([]byte("meta")).Get([]byte("scheduledCompactRev")); !bytes.Equal(compacted, want) {
-			t.Errorf("compacted revision: got %x, want %x", compacted, want)
-		}
-		if value := tx.Bucket([]byte("key")).Get(revisionKey(41)); string(value) != "value" {
-			t.Errorf("the old value is now %q", value)
-		}
-		return nil
-	})
+	must(os.WriteFile(path, content, 0o600))
+	db, err := bbolt.Open(path, 0o600, &bbolt.Options{NoSync: true})
+	must(err)
+	must(db.Update(change))
+	must(db.Close())
+	content, err = os.ReadFile(path)
+	must(err)
+	return content
 }

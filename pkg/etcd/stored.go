@@ -98,6 +98,7 @@ func (v *View) readDatabase(ctx context.Context, files Files) error {
 type database struct {
 	files    Files
 	pageSize int
+	start    []byte // the page that leads to the root bucket
 	reads    int
 }
 
@@ -109,11 +110,12 @@ const (
 	leafPage     = 2
 	maxPageSize  = 64 << 10
 	maxPageReads = 32
+
+	magicAt, pageSizeAt, rootAt, freeListAt, pagesAt, transactionAt, checksumAt = 16, 24, 32, 48, 56, 64, 72
 )
 
 // buckets returns the content of the root bucket. The first two pages lead to it, and the newer one counts.
 func (db *database) buckets(ctx context.Context) (map[string][]byte, error) {
-	const magicAt, pageSizeAt, rootAt, transactionAt = 16, 24, 32, 64
 	start, err := db.files.Database(ctx, 0, 2*maxPageSize)
 	if err != nil {
 		return nil, err
@@ -123,9 +125,10 @@ func (db *database) buckets(ctx context.Context) (map[string][]byte, error) {
 	if number(other, transactionAt, 8) > number(meta, transactionAt, 8) {
 		meta = other
 	}
-	if uint32(number(meta, magicAt, 4)) != boltMagic {
+	if uint32(number(meta, magicAt, 4)) != boltMagic || len(meta) < checksumAt {
 		return nil, errDamaged
 	}
+	db.start = meta
 	return db.bucket(ctx, part(meta, rootAt, headerSize))
 }
 

@@ -17,8 +17,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Backup describes a verified backup from `k0s backup`.
+// Backup describes a backup from `k0s backup` whose checksums are right.
 type Backup struct {
+	Description
+	Size     int64         // of all files, in bytes
 	Taken    time.Time     // by the controller's clock
 	Snapshot etcd.Snapshot // of etcd's database
 	Config   []byte        // k0s.yaml of the controller that the backup comes from
@@ -41,9 +43,9 @@ func backupNeeds() []string {
 }
 
 // maxBackupText limits the size of the files that ReadBackup returns. Real ones have a few kilobytes.
-const maxBackupText = 1 << 20
+const maxBackupText = 8 << 20
 
-// ReadBackup reads a backup to its end and verifies it: the archive's checksum, the checksum of the etcd snapshot, and
+// ReadBackup reads a backup to its end and checks it: the archive's checksum, the checksum of the etcd snapshot, and
 // that the CA keys and k0s.yaml are in it.
 func ReadBackup(from io.Reader) (Backup, error) {
 	b, err := readBackup(from)
@@ -57,32 +59,21 @@ func ReadBackup(from io.Reader) (Backup, error) {
 }
 
 func readBackup(from io.Reader) (b Backup, err error) {
-	unzipped, err := gzip.NewReader(from)
-	if err != nil {
-		return b, err
-	}
-	archive, seen := tar.NewReader(unzipped), map[string]bool{}
-	for {
-		header, err := archive.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return b, err
-		}
+	seen := map[string]bool{}
+	err = eachEntry(from, func(header *tar.Header, content io.Reader) error {
 		name := path.Clean(header.Name)
 		if err := checkEntry(name, header, seen); err != nil {
-			return b, fmt.Errorf("%q %w, so k0s didn't create this archive: use another backup", header.Name, err)
+			return fmt.Errorf("%q %w, so k0s didn't create this archive: use another backup", header.Name, err)
 		}
 		if header.Typeflag != tar.TypeReg || header.Size == 0 {
-			continue // an empty file counts as missing
+			return nil // an empty file counts as missing
 		}
-		if err := b.add(name, header, archive); err != nil {
-			return b, fmt.Errorf("%s: %w", name, err)
+		if err := b.add(name, header, content); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
 		}
-	}
-	// The archive's checksum comes after its last file.
-	if _, err := io.Copy(io.Discard, unzipped); err != nil {
+		return nil
+	})
+	if err != nil {
 		return b, err
 	}
 	missing := slices.DeleteFunc(backupNeeds(), func(name string) bool { return slices.Contains(b.Files, name) })
@@ -92,7 +83,28 @@ func readBackup(from io.Reader) (b Backup, err error) {
 	return b, nil
 }
 
-// checkEntry refuses entries with which k0s could restore other files than those that were verified.
+// eachEntry calls a function for each entry of a compressed archive, and then compares the archive's checksum.
+func eachEntry(from io.Reader, use func(*tar.Header, io.Reader) error) error {
+	unzipped, err := gzip.NewReader(from)
+	if err != nil {
+		return err
+	}
+	for archive := tar.NewReader(unzipped); ; {
+		header, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			_, err := io.Copy(io.Discard, unzipped) // the checksum comes after the last file
+			return err
+		}
+		if err == nil {
+			err = use(header, archive)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// checkEntry refuses entries with which k0s could restore other files than those that were checked.
 func checkEntry(name string, header *tar.Header, seen map[string]bool) error {
 	switch {
 	case !fs.ValidPath(name):
@@ -110,21 +122,24 @@ func checkEntry(name string, header *tar.Header, seen map[string]bool) error {
 
 // add reads a file of the archive.
 func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err error) {
-	b.Files = append(b.Files, name)
+	b.Files, b.Size = append(b.Files, name), b.Size+header.Size
 	switch name {
 	case backupSnapshot:
 		b.Taken = header.ModTime
 		b.Snapshot, err = etcd.ReadSnapshot(content)
 		return err
-	case backupConfig, backupCA:
+	case backupConfig, backupCA, backupDescription:
 		if header.Size > maxBackupText {
 			return fmt.Errorf("it's too large (%d bytes)", header.Size)
 		}
 		text, err := io.ReadAll(content)
-		if name == backupCA {
+		switch name {
+		case backupCA:
 			b.CA = text
-		} else {
+		case backupConfig:
 			b.Config = text
+		default:
+			b.Description = parseDescription(string(text))
 		}
 		return err
 	}
@@ -138,9 +153,17 @@ trap 'rm -rf "$temp"' EXIT
 trap 'exit 1' HUP INT TERM
 TMPDIR=$temp %s`
 
-// Backup streams a backup of this controller to out, and verifies it. It needs no quorum, but k0s has to run. If
-// there's an error, discard what was written to out.
-func (n *Instance) Backup(ctx context.Context, out io.Writer) (Backup, error) {
+func (n *Instance) backupCommand() []string {
+	return n.inDataDir([]string{n.binary(), "backup", "--save-path", "-"})
+}
+
+// Backup streams a backup of this controller to out, and checks it like ReadBackup. cluster is the cluster's name. It
+// needs no quorum, but k0s has to run. If there's an error, discard what was written to out.
+func (n *Instance) Backup(ctx context.Context, cluster string, out io.Writer) (Backup, error) {
+	start, err := n.describe(ctx, cluster)
+	if err != nil {
+		return Backup{}, fmt.Errorf("backing up k0s: %w", err)
+	}
 	copied, copying := io.Pipe()
 	var taken Backup
 	var invalid error
@@ -150,8 +173,10 @@ func (n *Instance) Backup(ctx context.Context, out io.Writer) (Backup, error) {
 		taken, invalid = ReadBackup(copied)
 		_, _ = io.Copy(io.Discard, copied) // otherwise, the command would wait for a reader
 	}()
-	command := shell.Format(backupScript, n.inDataDir([]string{n.binary(), "backup", "--save-path", "-"}))
-	err := n.Conn.Stream(ctx, command, nil, io.MultiWriter(out, copying))
+	both := io.MultiWriter(out, copying)
+	if _, err = both.Write(start); err == nil {
+		err = n.Conn.Stream(ctx, shell.Format(backupScript, n.backupCommand()), nil, both)
+	}
 	_ = copying.Close() // it never returns an error
 	<-read
 	if err == nil {

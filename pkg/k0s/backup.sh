@@ -9,10 +9,7 @@ part=$folder/.part
 host=$(uname -n | tr '[:upper:]' '[:lower:]')
 now=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 
-fail() {
-	echo "error: $*" >&2
-	exit 1
-}
+# FUNCTIONS
 
 # Annotates this controller's EtcdMember, which `kubectl ha-status` and the syncer read.
 annotate() { "$K0S" kubectl --data-dir "$DATA_DIR" annotate etcdmember "$host" --overwrite "$@" >/dev/null; }
@@ -45,7 +42,11 @@ free=$(df -Pk "$folder" | awk 'NR == 2 { print $4 }')
 [ "$free" -ge "$needed" ] || fail "not enough free disk space in $folder: $((free / 1024)) MB of $((needed / 1024)) MB"
 
 new=$part/backup.tar.gz
-TMPDIR=$part "$K0S" backup --data-dir "$DATA_DIR" --save-path - >"$new"
+# k0s's archive follows one with the description. That one loses its end, so that readers continue.
+describe >"$part/kubectl-ha.txt"
+TAR_OPTIONS=--format=ustar tar -C "$part" -cf "$part/start.tar" kubectl-ha.txt
+head -c $((($(wc -c <"$part/kubectl-ha.txt") + 1023) / 512 * 512)) "$part/start.tar" | gzip >"$new"
+TMPDIR=$part "$K0S" backup --data-dir "$DATA_DIR" --save-path - >>"$new"
 
 gzip -t "$new"
 tar -tzf "$new" >"$part/files"

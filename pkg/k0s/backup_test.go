@@ -49,7 +49,7 @@ func TestReadBackupFindsDamage(t *testing.T) {
 			"it's incomplete, because these files are missing: pki/ca.key, pki/etcd/ca.key",
 		},
 		"without k0s.yaml": {changed(func(f map[string]string) { delete(f, "k0s.yaml") }), "it's incomplete, because these files are missing: k0s.yaml"},
-		"huge k0s.yaml":    {changed(func(f map[string]string) { f["k0s.yaml"] = strings.Repeat("#", maxBackupText+1) }), "k0s.yaml: it's too large (1048577 bytes)"},
+		"huge k0s.yaml":    {changed(func(f map[string]string) { f["k0s.yaml"] = strings.Repeat("#", maxBackupText+1) }), "k0s.yaml: it's too large (8388609 bytes)"},
 	} {
 		if _, err := ReadBackup(bytes.NewReader(c.archive)); err == nil || err.Error() != "reading the backup: "+c.want {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
@@ -99,17 +99,18 @@ func TestBackup(t *testing.T) {
 		"no archive":    {"", "echo ready", "backing up k0s: reading the backup: unexpected EOF"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			m := newShellMachine(t)
+			m := newShellMachine(t, "/etc/k0s")
+			m.write(ConfigPath, "", 0o600)
 			m.write("/etc/archive", c.archive, 0o600)
 			m.write("/usr/local/bin/k0s", "#!/bin/sh\n"+
 				`[ "$*" = "backup --save-path - --data-dir /data" ] || exit 2`+"\n"+
 				`touch "$TMPDIR/etcd-snapshot.db"`+"\n"+strings.ReplaceAll(c.script, "/etc/", m.root+"/etc/"), 0o755)
 			var out bytes.Buffer
-			b, err := (&Instance{Conn: m, DataDir: "/data"}).Backup(t.Context(), &out)
+			b, err := (&Instance{Conn: m, DataDir: "/data"}).Backup(t.Context(), "prod", &out)
 			if c.want != "" && (err == nil || err.Error() != c.want) {
 				t.Errorf("got %v, want %s", err, c.want)
 			}
-			if c.want == "" && (err != nil || len(b.Files) == 0 || out.String() != whole) {
+			if c.want == "" && (err != nil || b.Cluster != "prod" || !strings.HasSuffix(out.String(), whole)) {
 				t.Errorf("got %+v, %v, and %d of %d bytes", b, err, out.Len(), len(whole))
 			}
 			if left, err := filepath.Glob(m.root + "/tmp.*"); err != nil || len(left) > 0 {
@@ -117,4 +118,62 @@ func TestBackup(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestSavedBackupHasTheFilesThatTheAPIServerNeeds runs the scripts that save and list a backup.
+func TestSavedBackupHasTheFilesThatTheAPIServerNeeds(t *testing.T) {
+	m := newShellMachine(t, "/etc/k0s", DefaultDataDir+"/etcd/member/snap")
+	folder := m.root + "/etc/k0s/"
+	files := map[string]string{
+		"my keys.yaml": "secret\x00\n", "empty.yaml": "", "client.crt": "certificate",
+		"webhook.yaml": "client-certificate: " + folder + "client.crt\nitself: '" + folder + "webhook.yaml'\n",
+	}
+	for name, content := range files {
+		m.write("/etc/k0s/"+name, content, 0o640)
+	}
+	m.write("/etc/k0s/other", "not needed", 0o600)
+	m.write(ConfigPath, strings.ReplaceAll(`spec:
+  api:
+    extraArgs: {encryption-provider-config: "@my keys.yaml", audit-log-path: @other, log-file: @other}
+    rawArgs:
+    - --audit-webhook-config-file=@webhook.yaml # a comment
+    # - --oidc-ca-file=@other
+  scheduler:
+    extraArgs:
+      config: @empty.yaml
+      tls-cert-file: @missing
+`, "@", folder), 0o600)
+	m.write("/etc/archive", string(k0stest.Backup(t, k0stest.BackupFiles())), 0o600)
+	m.write("/usr/local/bin/k0s", "#!/bin/sh\n[ $1 = status ] && echo 'Version: v1.36.3+k0s.0' || cat "+m.root+"/etc/archive", 0o755)
+	m.write(DefaultDataDir+"/bin/etcd", "#!/bin/sh\necho 'etcd Version: 3.6.14'", 0o755)
+	n := &Instance{Conn: m}
+
+	var archive bytes.Buffer
+	if err := errors.Join(n.SaveBackup(t.Context(), "prod", "a.tar.gz"), n.CopyBackup(t.Context(), "a.tar.gz", &archive)); err != nil {
+		t.Fatal(err)
+	}
+	list, err := n.ListBackups(t.Context())
+	if err != nil || len(list) != 1 || list[0].Name != "a.tar.gz" || list[0].K0s != "v1.36.3+k0s.0" || list[0].Size != int64(archive.Len()) {
+		t.Errorf("listed %+v, %v", list, err)
+	}
+	b, err := ReadBackup(&archive)
+	if err != nil || b.Cluster != "prod" || b.K0s != "v1.36.3+k0s.0" || b.Etcd != "3.6.14" || len(b.ConfigFiles) != len(files) {
+		t.Fatalf("got %+v, %v", b.Description, err)
+	}
+	for name, content := range files {
+		if got := b.ConfigFiles[folder+name]; string(got.Content) != content || got.Mode != 0o640 {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func FuzzParseDescription(f *testing.F) {
+	f.Add("cluster prod\nk0s v1.36.3+k0s.0\netcd 3.6.14\nfile 4600 root root YQ== /etc/../a\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		for path, file := range parseDescription(text).ConfigFiles {
+			if !filepath.IsAbs(path) || path != filepath.Clean(path) || file.Mode != file.Mode.Perm() {
+				t.Errorf("accepted %q with mode %v", path, file.Mode)
+			}
+		}
+	})
 }

@@ -30,28 +30,13 @@ func (n *Instance) KeptData(ctx context.Context) ([]string, error) {
 	return keptDataPattern.FindAllString(out, -1), nil
 }
 
-// measureCopy prints the size of the data in $1, and the free space for its copy.
-const measureCopy = `du -skL "$1" | cut -f1
-to=` + keptDir + `
-[ -d "$to" ] || to=${to%/*}
-df -Pk "$to" | awk 'NR == 2 { print $4 }'`
-
-// CheckCopy returns an error if the disk has no space for a copy of etcd's data.
+// CheckCopy returns ErrNoRoom if the disk has no space for a copy of etcd's data.
 func (n *Instance) CheckCopy(ctx context.Context) error {
-	var needed, free int64 // in kilobytes
-	out, err := n.Conn.Output(ctx, shell.Script(measureCopy, n.memberDir()), nil)
-	if err == nil {
-		_, err = fmt.Sscan(out, &needed, &free)
-	}
+	size, err := n.diskUsage(ctx, n.memberDir())
 	if err != nil {
-		return fmt.Errorf("checking the free disk space: %w", err)
+		return err
 	}
-	const reserve = 100 << 10
-	if free < needed+reserve {
-		return fmt.Errorf("a copy of etcd's data needs %d MB in %s, but only %d MB are free: delete files that you "+
-			"don't need", (needed+reserve)>>10, keptDir, free>>10)
-	}
-	return nil
+	return n.checkSpace(ctx, "a copy of etcd's data", keptDir, size)
 }
 
 // keep defines a function that copies the data to the folder $1, with $2 as another flag for cp. The folder only
@@ -80,6 +65,23 @@ const moveData = keep + `[ -e "$member/snap/db" ] || exit 0
 func (n *Instance) MoveEtcdData(ctx context.Context, to string) error {
 	if _, err := n.withData(ctx, shell.Script(moveData, to), nil); err != nil {
 		return fmt.Errorf("moving etcd's data to %s: %w", to, err)
+	}
+	return nil
+}
+
+// keepSettings copies the files and folders that exist to $to/files.
+const keepSettings = `umask 077
+for file; do
+	[ ! -e "$file" ] || { mkdir -p "$to/files${file%/*}" && cp -Rp "$(readlink -f "$file")" "$to/files$file"; } || exit 1
+done
+[ ! -d "$to/files" ] || find "$to/files" ! -type l -exec sync {} +`
+
+// KeepSettings copies k0s.yaml, the certificates and more files to a folder from KeptDataPath. Kept data may be
+// unreadable without them.
+func (n *Instance) KeepSettings(ctx context.Context, to string, more ...string) error {
+	script := shell.Script(keepSettings, append([]string{ConfigPath, n.PKI()}, more...)...).With("to", to)
+	if _, err := n.Conn.Output(ctx, script, nil); err != nil {
+		return fmt.Errorf("copying k0s's settings to %s: %w", to, err)
 	}
 	return nil
 }

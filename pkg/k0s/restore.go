@@ -9,40 +9,78 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// unpackBackup restores the backup in a folder of its own, because k0s can't if the folder etcd is a mount point.
-const unpackBackup = `[ ! -e "$member/snap/db" ] || { echo 'the host has etcd data' >&2; exit 1; }
-staged=$data/kubectl-ha.restore
-trap 'rm -rf "$staged" "$member.part"' EXIT
-trap 'exit 1' HUP INT TERM PIPE
-mkdir -p -m 0755 "$data" "${config%/*}" && umask 077 && rm -rf "$staged" "$member.part" &&
-	"$k0s" restore - --config-out "$config" --data-dir "$staged" 9>&- || exit 1
+// unpackBackup restores the backup from standard input in the new folder $staged. With another status socket, k0s also does
+// that while it runs (k0s v1.36.3, cmd/restore).
+const unpackBackup = `umask 077
+rm -rf "$staged" && mkdir -p "$staged/tmp" && TMPDIR=$staged/tmp "$k0s" restore - --config-out "$staged/k0s.yaml" \
+	--data-dir "$staged/data" --status-socket "$staged/none" 9>&- 2>"$staged/log" || {
+	{ grep -m 1 '^panic' "$staged/log" || tail -n 1 "$staged/log"; } >&2
+	exit 1
+}
 `
 
-// placeBackup moves the restored files to their places. The database comes last, so that a host with a database has
-// everything. echo fails if the connection is lost: then the next run may already have seen the host without data.
-const placeBackup = `mkdir -p "${member%/*}" && mv "$staged/etcd/member" "$member.part" && rm -rf "$staged/etcd" "$member" &&
-	cp -a "$staged"/* "$data" && find "$data/pki" "$member.part" -exec sync {} + &&
-	echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
+// stageRestore only leaves the folder if it's complete.
+const stageRestore = `trap 'rm -rf "$staged"' EXIT
+trap 'exit 1' HUP INT TERM PIPE
+mkdir -p -m 0755 "${staged%/*}" || exit 1
+` + unpackBackup + `trap - EXIT`
 
-// Restore restores a backup on a host without etcd data, and writes its k0s.yaml. The note stays with the data.
+// stagedDir is in the data directory, so that moving the database takes no time.
+func (n *Instance) stagedDir() string { return path.Join(n.dataDir(), "kubectl-ha.restore") }
+
+// CheckRestore returns ErrNoRoom if the disk has no space for StageRestore.
+func (n *Instance) CheckRestore(ctx context.Context, b Backup) error {
+	return n.checkSpace(ctx, "the restore", n.dataDir(), 2*b.Size) // k0s unpacks the archive, and then copies its files
+}
+
+// StageRestore unpacks a backup beside the host's data, with a k0s binary. k0s can keep running.
 //
 // The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from
-// there. etcd's revision advances, so that clients of the lost control plane read everything again.
-func (n *Instance) Restore(ctx context.Context, backup io.Reader, config []byte, note Note) error {
-	changed, changing := io.Pipe()
+// there. etcd's revision advances, so that clients read everything again.
+func (n *Instance) StageRestore(ctx context.Context, binary string, backup io.Reader, config []byte, now time.Time) error {
+	changed := repack(backup, func(name string) bool { return name != backupConfig && name != backupDescription },
+		func(to *tar.Writer) error { return addFile(to, &tar.Header{Name: backupConfig, Mode: 0o600}, config) })
 	defer changed.Close()
-	go func() { changing.CloseWithError(prepareRestore(backup, changing, config)) }()
-	script := shell.Format("%s(member=$staged/etcd/member\n%s) || exit 1\n%s",
-		shell.Script(unpackBackup), note.script(), shell.Script(placeBackup))
-	script = script.With("k0s", n.binary()).With("data", n.dataDir()).With("config", ConfigPath)
-	if _, err := n.withData(ctx, script, changed); err != nil {
+	_, err := n.withData(ctx, shell.Script(stageRestore).With("k0s", binary).With("staged", n.stagedDir()), changed)
+	if err == nil {
+		staged := &Instance{Conn: n.Conn, DataDir: path.Join(n.stagedDir(), "data")}
+		err = etcd.AdvanceRevision(ctx, etcdFiles{staged}, now)
+	}
+	if err != nil {
+		return fmt.Errorf("unpacking the backup: %w", err)
+	}
+	return nil
+}
+
+// DropStaged deletes what StageRestore has unpacked.
+func (n *Instance) DropStaged(ctx context.Context) error {
+	if _, err := n.withData(ctx, shell.Exec("rm", "-rf", n.stagedDir()), nil); err != nil {
+		return fmt.Errorf("deleting the unpacked backup: %w", err)
+	}
+	return nil
+}
+
+// placeStaged moves the restored files to their places. The database comes last, so that a host with a database has
+// everything. echo fails if the connection is lost: then the next run may already have seen the host without data.
+const placeStaged = `[ ! -e "$member/snap/db" ] || { echo 'the host has etcd data' >&2; exit 1; }
+trap 'rm -rf "$staged" "$member.part"' EXIT
+trap 'exit 1' HUP INT TERM PIPE
+umask 077
+rm -rf "$member.part" && mkdir -p "${member%/*}" && mv "$staged/data/etcd/member" "$member.part" &&
+	rm -rf "$staged/data/etcd" "$member" && cp -a "$staged/data"/* "$data" &&
+	find "$data/pki" "$member.part" -exec sync {} + && echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
+
+// Restore makes the backup from StageRestore the data of a host that has no etcd data. The note stays with the data.
+func (n *Instance) Restore(ctx context.Context, note Note) error {
+	script := shell.Format("(member=$staged/data/etcd/member\n%s) || exit 1\n%s", note.script(), shell.Script(placeStaged))
+	if _, err := n.withData(ctx, script.With("staged", n.stagedDir()).With("data", n.dataDir()), nil); err != nil {
 		return fmt.Errorf("restoring the backup: %w", err)
 	}
 	return nil
@@ -57,68 +95,36 @@ func (n *Instance) OwnEtcdData(ctx context.Context) error {
 	return nil
 }
 
-// prepareRestore copies a backup with another k0s.yaml, and with an advanced etcd revision.
-func prepareRestore(from io.Reader, to io.Writer, config []byte) error {
-	unzipped, err := gzip.NewReader(from)
-	if err != nil {
-		return err
-	}
-	source := tar.NewReader(unzipped)
-	buffered := bufio.NewWriterSize(to, 1<<20) // gzip writes a few bytes at a time, which is slow over SSH
-	zipped := gzip.NewWriter(buffered)
-	copied := tar.NewWriter(zipped)
-	for {
-		header, err := source.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
+// repack returns an archive with the files of a backup that keep selects, and those that add writes.
+func repack(backup io.Reader, keep func(name string) bool, add func(*tar.Writer) error) io.ReadCloser {
+	result, writing := io.Pipe()
+	buffered := bufio.NewWriterSize(writing, 1<<20)            // gzip writes a few bytes at a time, which is slow over SSH
+	zipped, _ := gzip.NewWriterLevel(buffered, gzip.BestSpeed) // the level is valid
+	to := tar.NewWriter(zipped)
+	go func() {
+		err := eachEntry(backup, func(header *tar.Header, content io.Reader) error {
+			if !keep(path.Clean(header.Name)) {
+				return nil
+			}
+			if err := to.WriteHeader(header); err != nil {
+				return err
+			}
+			_, err := io.Copy(to, content)
 			return err
+		})
+		if err == nil {
+			err = errors.Join(add(to), to.Close(), zipped.Close(), buffered.Flush())
 		}
-		switch path.Clean(header.Name) {
-		case backupConfig:
-			err = copyFile(copied, header, bytes.NewReader(config), int64(len(config)))
-		case backupSnapshot:
-			err = copySnapshot(copied, header, source)
-		default:
-			err = copyFile(copied, header, source, header.Size)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return errors.Join(copied.Close(), zipped.Close(), buffered.Flush())
+		writing.CloseWithError(err)
+	}()
+	return result
 }
 
-// copySnapshot copies an etcd snapshot with an advanced revision.
-func copySnapshot(to *tar.Writer, header *tar.Header, from io.Reader) error {
-	temporary, err := os.CreateTemp("", "kubectl-ha-snapshot-") // only this user can read it
-	if err != nil {
-		return err
-	}
-	defer func() { _ = os.Remove(temporary.Name()) }() // it was only a copy
-	defer temporary.Close()
-	if _, err := io.Copy(temporary, from); err != nil {
-		return err
-	}
-	if err := etcd.AdvanceRevision(temporary.Name()); err != nil {
-		return err
-	}
-	size, err := temporary.Seek(0, io.SeekEnd)
-	if err == nil {
-		_, err = temporary.Seek(0, io.SeekStart)
-	}
-	if err != nil {
-		return err
-	}
-	return copyFile(to, header, temporary, size)
-}
-
-func copyFile(to *tar.Writer, header *tar.Header, from io.Reader, size int64) error {
-	header.Size = size
+func addFile(to *tar.Writer, header *tar.Header, content []byte) error {
+	header.Size = int64(len(content))
 	if err := to.WriteHeader(header); err != nil {
 		return err
 	}
-	_, err := io.Copy(to, from) //nolint:gosec // it goes to a host, whose disk is larger than the archive
+	_, err := io.Copy(to, bytes.NewReader(content))
 	return err
 }

@@ -16,9 +16,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// BackupDir is the folder with the scheduled backups. Only root can enter it.
-const BackupDir = "/var/lib/kubectl-ha/backups"
-
 // BackupService is the systemd service that takes a scheduled backup.
 const BackupService = "kubectl-ha-backup"
 
@@ -31,7 +28,12 @@ const (
 )
 
 //go:embed backup.sh
-var scheduleScript string
+var backupSource string
+
+// scheduleScript returns the script that takes a scheduled backup, with the functions that it needs.
+func scheduleScript() string {
+	return strings.Replace(backupSource, "# FUNCTIONS\n", shell.FileFunctions+"\n"+describeFunctions, 1)
+}
 
 // BackupSchedule says when a controller backs itself up.
 type BackupSchedule struct {
@@ -39,6 +41,8 @@ type BackupSchedule struct {
 	Offset time.Duration // after midnight UTC, shorter than Every; differs between the controllers
 	Keep   int           // number of backups that stay on the controller
 	Copy   string        // shell command that copies the file $BACKUP elsewhere; may be empty
+
+	Cluster string // its name, which the backups record
 }
 
 const day = 24 * time.Hour
@@ -89,8 +93,9 @@ func (n *Instance) scheduleFiles(s BackupSchedule) map[string]string {
 		schedulePath: string(environmentFile(map[string]string{
 			"K0S": n.binary(), "DATA_DIR": n.dataDir(), "EVERY": hours(s.Every), "OFFSET": s.Offset.String(),
 			"KEEP": strconv.Itoa(s.Keep), "COPY_COMMAND": s.Copy, "NEEDED_FILES": strings.Join(backupNeeds(), " "),
+			"CLUSTER": s.Cluster,
 		})),
-		scheduleScriptPath: scheduleScript,
+		scheduleScriptPath: scheduleScript(),
 		// Without the settings, for example after the host has left the cluster, the service does nothing. If a copy
 		// command hangs, it's terminated before the next backup.
 		scheduleUnit: fmt.Sprintf(`[Unit]
@@ -137,7 +142,7 @@ func (n *Instance) BackupSchedule(ctx context.Context) (*BackupSchedule, error) 
 
 func parseSchedule(text string) (*BackupSchedule, error) {
 	settings := parseEnvironment(text)
-	s := &BackupSchedule{Copy: settings["COPY_COMMAND"]}
+	s := &BackupSchedule{Copy: settings["COPY_COMMAND"], Cluster: settings["CLUSTER"]}
 	var errs [4]error
 	s.Every, errs[0] = time.ParseDuration(settings["EVERY"])
 	s.Offset, errs[1] = time.ParseDuration(settings["OFFSET"])
@@ -215,21 +220,4 @@ func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
 		return false, fmt.Errorf("checking the last backup: %w", err)
 	}
 	return strings.TrimSpace(out) == "yes", nil
-}
-
-// ListBackups returns the names of the files in BackupDir.
-func (n *Instance) ListBackups(ctx context.Context) ([]string, error) {
-	out, err := n.Conn.Output(ctx, shell.Script("ls "+BackupDir+" 2>/dev/null || :"), nil)
-	if err != nil {
-		return nil, fmt.Errorf("listing backups: %w", err)
-	}
-	return strings.Fields(out), nil
-}
-
-// DeleteBackups deletes BackupDir.
-func (n *Instance) DeleteBackups(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, shell.Script("rm -rf "+BackupDir), nil); err != nil {
-		return fmt.Errorf("deleting backups: %w", err)
-	}
-	return nil
 }

@@ -1,6 +1,7 @@
 package k0s
 
 import (
+	"bytes"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -120,6 +121,7 @@ func newBackupHost(t *testing.T, shell []string) *backupHost {
 	}
 	h.archive = h.root + "/archive"
 	h.write("/archive", string(k0stest.Backup(t, k0stest.BackupFiles())), 0o600)
+	h.write(ConfigPath, "policy-file: "+h.root+"/bin/uname\n", 0o600)
 	h.write("/bin/uname", "#!/bin/sh\necho CP1\n", 0o755)
 	h.write("/bin/k0s", `#!/bin/sh
 case $1 in
@@ -142,7 +144,7 @@ func (h *backupHost) write(path, text string, mode os.FileMode) {
 func (h *backupHost) run(s BackupSchedule) (string, error) {
 	h.t.Helper()
 	n := &Instance{Binary: h.root + "/bin/k0s", DataDir: h.root + "/data"}
-	script := strings.NewReplacer("/etc/k0s", h.root+"/etc/k0s", "/var/lib/kubectl-ha", h.root+"/var").Replace(scheduleScript)
+	script := strings.NewReplacer("/etc/k0s", h.root+"/etc/k0s", "/var/lib/kubectl-ha", h.root+"/var").Replace(scheduleScript())
 	h.write("/etc/k0s/kubectl-ha.schedule", n.scheduleFiles(s)[schedulePath], 0o600)
 	h.write("/script", script, 0o600)
 	command := exec.CommandContext(h.t.Context(), h.shell[0], append(h.shell[1:], h.root+"/script")...)
@@ -193,7 +195,7 @@ func TestScheduledBackup(t *testing.T) {
 
 func testScheduledBackup(t *testing.T, shell []string) {
 	h := newBackupHost(t, shell)
-	s := BackupSchedule{Every: 12 * time.Hour, Keep: 3, Copy: `[ -z "$(ls -A)" ] && cp "$BACKUP" copy && mv copy ` + h.root}
+	s := BackupSchedule{Cluster: "prod", Every: 12 * time.Hour, Keep: 3, Copy: `[ -z "$(ls -A)" ] && cp "$BACKUP" copy && mv copy ` + h.root}
 	old := func(i int) string { return "k0s-backup-cp1-2026010" + strconv.Itoa(i) + "T000000Z.tar.gz" }
 	if out, err := h.run(s); err != nil || !strings.Contains(out, "/k0s-backup-cp1-20") {
 		t.Fatalf("%v\n%s", err, out)
@@ -205,7 +207,10 @@ func testScheduledBackup(t *testing.T, shell []string) {
 	for _, path := range []string{"/copy", "/var/backups/" + first[0]} {
 		data, err := os.ReadFile(h.root + path)
 		info, statErr := os.Stat(h.root + path)
-		if want, _ := os.ReadFile(h.archive); err != nil || string(data) != string(want) || statErr != nil || info.Mode().Perm() != 0o600 {
+		if b, err := ReadBackup(bytes.NewReader(data)); err != nil || b.Cluster != "prod" || len(b.ConfigFiles) != 1 {
+			t.Errorf("%s: got %+v, %v", path, b.Description, err)
+		}
+		if want, _ := os.ReadFile(h.archive); err != nil || !bytes.HasSuffix(data, want) || statErr != nil || info.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", path, err, statErr)
 		}
 	}

@@ -1,6 +1,7 @@
 package k0s
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"path"
@@ -24,6 +25,12 @@ func (f etcdFiles) Database(ctx context.Context, offset, size int) ([]byte, erro
 	file := path.Join(f.memberDir(), "snap", "db")
 	const script = `dd if=%s bs=%s skip=%s count=%s 2>/dev/null | base64`
 	return f.decode(ctx, shell.Format(script, file, block, offset/block, size/block))
+}
+
+func (f etcdFiles) WriteDatabase(ctx context.Context, offset int, data []byte) error {
+	command := shell.Format("dd of=%s bs=1 seek=%s conv=notrunc", path.Join(f.memberDir(), "snap", "db"), offset)
+	_, err := f.Conn.Output(ctx, command, bytes.NewReader(data))
+	return err
 }
 
 func (f etcdFiles) decode(ctx context.Context, command shell.Command) ([]byte, error) {

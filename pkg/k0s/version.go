@@ -47,6 +47,13 @@ func (v Version) Before(other Version) bool {
 	return slices.Compare([]int{v.Major, v.Minor, v.Patch}, []int{other.Major, other.Minor, other.Patch}) < 0
 }
 
+// Older reports whether the version a contains an older Kubernetes than b. It's false if one of them is invalid.
+func Older(a, b string) bool {
+	first, errFirst := ParseVersion(a)
+	second, errSecond := ParseVersion(b)
+	return errFirst == nil && errSecond == nil && first.Before(second)
+}
+
 // CheckUpgrade returns an error if a host can't be upgraded from one version to another. Kubernetes supports no
 // downgrades, and no skipped minor versions.
 func CheckUpgrade(from, to Version) error {

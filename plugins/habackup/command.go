@@ -13,8 +13,9 @@ const commandName = "kubectl ha-backup"
 
 const long = `Back up the control plane to a local file.
 
-The backup has k0s's own format, so "k0s restore" can read it. It contains etcd's data, k0s.yaml and the cluster's keys.
-Whoever can read it controls the cluster, so only you can read the file. To encrypt it, write it to standard output.
+The backup has k0s's own format, so "k0s restore" can read it. It contains etcd's data, k0s.yaml, the files that
+k0s.yaml names, and the cluster's keys. Whoever can read it controls the cluster, so only you can read the file.
+To encrypt it, write it to standard output.
 
 The backup comes from the most up-to-date controller that's reachable. With -f, this also works if etcd has lost its quorum.`
 
@@ -23,6 +24,9 @@ const example = `  # Back up the control plane to a file in the current director
 
   # Encrypt the backup with age
   kubectl ha-backup -f cluster.yaml -o - | age -r age1... >prod.age
+
+  # Prove that a backup works
+  kubectl ha-backup verify prod.tar.gz -f cluster.yaml
 
   # Back up every controller regularly
   kubectl ha-backup schedule --every 12h --keep 5 -f cluster.yaml`
@@ -43,6 +47,6 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	}
 	cli.AddVersion(command)
 	o.addFlags(command.Flags())
-	command.AddCommand(newSchedule(streams), newUnschedule(streams))
+	command.AddCommand(newVerify(streams), newList(streams), newSchedule(streams), newUnschedule(streams))
 	return command
 }

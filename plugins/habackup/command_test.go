@@ -51,6 +51,8 @@ func TestInvalidCommandLines(t *testing.T) {
 		"--every=5h0m0s: must be 1h, 2h":    {"schedule", "--every", "5h"},
 		"--keep=0: must be at least 1":      {"schedule", "--keep", "0"},
 		"put the command in single quotes":  {"schedule", "--copy-command", "scp  nas:"},
+		"specify one backup":                {"verify"},
+		"--output=yaml: must be json":       {"list", "-o", "yaml"},
 		"unknown flag: --lb":                {"--lb", "10.10.4.10"},
 	} {
 		if err := run(args...); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) {
@@ -97,7 +99,7 @@ func TestSave(t *testing.T) {
 		if err := newOptions(streams).save(t.Context(), op, to); err != nil {
 			t.Fatal(err)
 		}
-		if to == standardOutput && stdout.String() != archive {
+		if to == standardOutput && !strings.HasSuffix(stdout.String(), archive) {
 			t.Errorf("%d bytes on standard output, want %d", stdout.Len(), len(archive))
 		} else if to == path {
 			output.WriteString(stdout.String())
@@ -106,7 +108,7 @@ func TestSave(t *testing.T) {
 	}
 	text := regexp.MustCompile(`in \d+\.\ds`).ReplaceAllString(output.String(), "in 1.2s")
 	golden.Compare(t, "save", strings.ReplaceAll(text, path, "backup.tar.gz"))
-	if data, err := os.ReadFile(path); err != nil || string(data) != archive {
+	if data, err := os.ReadFile(path); err != nil || !strings.HasSuffix(string(data), archive) {
 		t.Errorf("the file has %d bytes, want %d: %v", len(data), len(archive), err)
 	}
 	if w.Hosts["10.10.1.2"].Did() == "" {

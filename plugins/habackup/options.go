@@ -12,6 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -29,9 +30,14 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	o := &Options{Options: operation.NewOptions(streams), now: time.Now}
+	return &Options{Options: readOnlyOptions(streams), now: time.Now}
+}
+
+// readOnlyOptions returns the defaults of commands that only need one controller, and change nothing.
+func readOnlyOptions(streams genericiooptions.IOStreams) operation.Options {
+	o := operation.NewOptions(streams)
 	o.ControllersOnly, o.Timeout = true, time.Hour
-	o.NotAwaited = func(health.Controller) bool { return true } // one is enough
+	o.NotAwaited = func(health.Controller) bool { return true }
 	return o
 }
 
@@ -74,16 +80,16 @@ func (o *Options) Run(ctx context.Context) error {
 
 // save writes a backup to path. If that's standard output, the summary goes to standard error.
 func (o *Options) save(ctx context.Context, op *operation.Operation, path string) error {
-	source, problems := chooseSource(op.ControlPlane, op.Snapshot)
+	source, problems := op.ControlPlane.BackupSource(op.Snapshot)
 	if len(problems) > 0 {
 		return cli.Preflight(problems)
 	}
-	b := &backup{from: source, path: path, stdout: report.Unfiltered(o.Out)}
+	b := &download{cluster: op.ControlPlane.File.Cluster.Name, from: source, path: path, stdout: report.Unfiltered(o.Out)}
 	return op.RunReadOnly(ctx, []step.Step{b.step("Take a backup", op.Settings)}, func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut
 		}
-		b.summary(out, result)
+		b.summary(out, result, o.WithClusterFlags(commandName+" verify "+shell.Word(path)))
 	})
 }

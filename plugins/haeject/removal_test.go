@@ -599,7 +599,7 @@ func TestRemoveBackups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
 			l := w.find(removalOptions{Name: "cp3", KeepData: c.keepData})
-			l.backups = c.backups
+			l.backups = make([]k0s.SavedBackup, len(c.backups))
 			s := removeBackups("", l)
 			reason, err := s.Skip(t.Context())
 			if err != nil || reason != c.skip {

@@ -49,10 +49,10 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 			})
 		}
 	}
-	if !r.restored || !cp.Seed.Starts() { // otherwise, the restored control plane responds
+	if !slices.ContainsFunc(cp.Machines(), (*machine.Machine).Starts) { // otherwise, these controllers respond
 		addresses := []string{lb.Config.Address, r.config.VirtualAddress()}
-		if config.SameAddress(r.address(), lb.Config.Address) {
-			addresses = append(addresses, r.former.PeerAddress()) // the load balancer may have failed
+		if config.SameAddress(r.backup.Address(), lb.Config.Address) {
+			addresses = append(addresses, r.backup.Settings.PeerAddress()) // the load balancer may have failed
 		}
 		for _, address := range slices.DeleteFunc(addresses, func(a string) bool { return a == "" }) {
 			port := strconv.Itoa(lb.Config.Ports.KubeAPI)

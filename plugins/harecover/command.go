@@ -1,5 +1,5 @@
 // Package harecover implements `kubectl ha-recover`. It makes a control plane work again after etcd has lost its
-// quorum. The steps are in steps.go.
+// quorum, or restores a backup. The steps are in steps.go and restore_steps.go.
 package harecover
 
 import (
@@ -14,7 +14,7 @@ import (
 
 const commandName = "kubectl ha-recover"
 
-const long = `Make a control plane work again after etcd has lost its quorum.
+const long = `Make a control plane work again after etcd has lost its quorum, or take it back to a backup.
 
 The command first shows which controllers respond, and how recent their data is. It changes nothing if etcd still has its
 quorum. Otherwise, it makes the controller with the most recent data the only etcd member, and then adds the other
@@ -23,8 +23,9 @@ controllers in the cluster file that it can reach. Each of them keeps a copy of 
 If an unreachable controller still runs, there could be two control planes with different data. So you have to confirm for
 each one that it's powered off or disconnected.
 
-If no controller has data, use --from-backup. It restores a backup from kubectl ha-backup or k0s backup on the first
-controller in the cluster file, and then sets up the others. It refuses while the backup's control plane still runs.
+With --from-backup, it restores a backup from kubectl ha-backup or k0s backup, with its k0s version. That works on new
+hosts, and on the cluster that the backup comes from. There, it first backs up the present state, so you can undo the
+restore. No host is reset, so pods keep running.
 
 If the command is interrupted, run it again to finish.`
 
@@ -34,8 +35,11 @@ const example = `  # Recover from the loss of two of three controllers
   # Show the steps without running them
   kubectl ha-recover -f cluster.yaml --dry-run
 
-  # Rebuild the control plane on new hosts
-  kubectl ha-recover -f cluster.yaml --from-backup backup.tar.gz`
+  # Go back to a backup, or rebuild the control plane on new hosts
+  kubectl ha-recover -f cluster.yaml --from-backup backup.tar.gz
+
+  # Restore an encrypted backup in a script
+  age -d -i key.txt prod.age | kubectl ha-recover -f cluster.yaml --from-backup - --replace-cluster prod`
 
 // SetUp checks the hosts of an operation, and runs the steps of ha-init on them.
 type SetUp func(ctx context.Context, op *operation.Operation) error
@@ -46,7 +50,7 @@ func New(streams genericiooptions.IOStreams, setUp SetUp) *cobra.Command {
 	command := &cobra.Command{
 		Use:           "kubectl-ha_recover -f FILE",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Recover the control plane after etcd has lost its quorum",
+		Short:         "Recover from a lost quorum, or restore a backup",
 		Long:          long,
 		Example:       example,
 		SilenceErrors: true,

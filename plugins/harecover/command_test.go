@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
@@ -101,18 +103,23 @@ func TestRestoreChecksTheData(t *testing.T) {
 		note     *k0s.Note // on the first controller
 		change   func(w *machinetest.World)
 		restored bool
+		replaced int
 		refused  string
 	}{
-		"the cluster is running": {refused: "k0s is running"},
-		"it's stopped":           {change: func(w *machinetest.World) { w.Stop(first) }, refused: "may be more recent"},
+		"the cluster is running": {replaced: 1},
+		"it's stopped":           {change: func(w *machinetest.World) { w.Stop(first) }, replaced: 1},
 		"interrupted":            {note: &k0s.Note{Backup: sum, Began: now}, restored: true},
 		"another one is joining": {note: &k0s.Note{Backup: sum, Began: now}, change: func(w *machinetest.World) { w.ControlPlane(second) }, restored: true},
 		"k0s has never started":  {note: &k0s.Note{Backup: sum, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
-		"it's in use since":      {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, refused: "an earlier restore"},
-		"another backup":         {note: &k0s.Note{Backup: []byte{2}, Began: now}, refused: "an earlier restore"},
+		"another one has run instead": {
+			note: &k0s.Note{Backup: sum, Unchanged: true}, replaced: 2,
+			change: func(w *machinetest.World) { w.ControlPlane(second); w.Stop(first) },
+		},
+		"it's in use since": {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
+		"another backup":    {note: &k0s.Note{Backup: []byte{2}, Began: now}, replaced: 1},
 		"another cluster": {
 			change:  func(w *machinetest.World) { w.Hosts[first].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA },
-			refused: "another cluster than the backup",
+			refused: "another cluster than the backup", replaced: 1,
 		},
 	} {
 		w := machinetest.New(t, machinetest.ClusterFile)
@@ -122,11 +129,49 @@ func TestRestoreChecksTheData(t *testing.T) {
 		}
 		op := operationtest.New(t, w, etcdtest.New(), nil)
 		op.ControlPlane.Controllers()[0].Note = c.note
-		r := &restoration{backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}, former: config.Object{}, now: now}
-		r.ca, _ = kube.Fingerprint([]byte(machinetest.CA))
-		err := errors.Join(r.check(t.Context(), op)...)
-		if r.restored != c.restored || (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
-			t.Errorf("%s: restored is %v, problems are %v", name, r.restored, err)
+		r := &restoration{backup: &backup.File{Backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}}, began: now}
+		r.backup.Fingerprint, _ = kube.Fingerprint([]byte(machinetest.CA))
+		r.chooseSeed(op.ControlPlane)
+		err := errors.Join(r.checkData(op.ControlPlane)...)
+		if r.restored != c.restored || len(r.replaced) != c.replaced || (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
+			t.Errorf("%s: restored is %v, %d are replaced, problems are %v", name, r.restored, len(r.replaced), err)
+		}
+	}
+}
+
+func TestChooseVersion(t *testing.T) {
+	const v34, v35, v36 = "v1.34.1+k0s.0", "v1.35.4+k0s.0", "v1.36.3+k0s.0"
+	for name, c := range map[string]struct {
+		backup  string
+		wants   config.K0s
+		running string
+		keep    bool
+		want    string // or part of the error
+	}{
+		"an upgrade is undone":     {v35, config.K0s{Version: v36}, v36, false, v35},
+		"from k0s backup":          {"", config.K0s{}, v36, false, v36},
+		"the file's version stays": {v35, config.K0s{Version: v36}, "", true, v36},
+		"the backup is too old":    {v34, config.K0s{}, v36, true, "can't run a backup"},
+		"the backup is too new":    {v36, config.K0s{}, v35, true, "can't run a backup"},
+		"other pinned checksums":   {v35, config.K0s{Version: v36, SHA256: map[string]string{}}, v36, false, "checksums"},
+	} {
+		got, err := chooseVersion(c.backup, c.wants, c.running, c.keep)
+		if err == nil && got != c.want || err != nil && (c.want[0] == 'v' || !strings.Contains(err.Error(), c.want)) {
+			t.Errorf("%s: got %s, %v", name, got, err)
+		}
+	}
+}
+
+// TestYesDoesNotReplaceACluster checks that only the cluster's name confirms a restore in place.
+func TestYesDoesNotReplaceACluster(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2")
+	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
+	r := &restoration{backup: &backup.File{}, binaries: &binaries{}, replaced: cp.Controllers()[:1]}
+	for typed, want := range map[string]int{"y": cli.ExitRefused, "": cli.ExitRefused, cp.File.Cluster.Name: cli.ExitDone} {
+		confirmer := &cli.Confirmer{In: lineByLine(typed + "\n"), Out: io.Discard, Terminal: typed != "", Yes: true}
+		if err := r.confirm(t.Context(), confirmer, cp, nil, ""); cli.ExitCode(err) != want {
+			t.Errorf("%q: got %v", typed, err)
 		}
 	}
 }
@@ -165,9 +210,9 @@ func TestRecheck(t *testing.T) {
 
 func TestRestoreRefusesDataThatHasJustAppeared(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
-	seed := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Seed
+	op := operationtest.New(t, w, etcdtest.New(), nil)
 	w.ControlPlane("10.10.0.2")
-	if err := checkEmpty("", seed, &restoration{}).Run(t.Context()); cli.ExitCode(err) != cli.ExitRetry {
+	if err := recheckData("", op, &restoration{}).Run(t.Context()); cli.ExitCode(err) != cli.ExitRetry {
 		t.Errorf("got %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package harecover
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -26,7 +27,10 @@ import (
 type Options struct {
 	operation.Options
 	PoweredOff []string // unreachable controllers that the user has already confirmed
-	FromBackup string   // path of a backup; empty to use a controller's data
+	FromBackup string   // a file, the name of a backup, or -; empty to use a controller's data
+
+	ReplaceCluster string // the cluster's name, if the user has already confirmed that a backup replaces its data
+	KeepVersion    bool   // don't install the backup's k0s version
 
 	setUp SetUp
 	now   func() time.Time
@@ -40,7 +44,21 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	flags.StringSliceVar(&o.PoweredOff, "powered-off", nil,
 		"names of unreachable controllers that are powered off or disconnected, to skip the question about each one")
-	flags.StringVar(&o.FromBackup, "from-backup", "", "backup file to restore if no controller has data")
+	flags.StringVar(&o.FromBackup, "from-backup", "",
+		"backup to restore: a file, a name from kubectl ha-backup list, or - for standard input")
+	flags.StringVar(&o.ReplaceCluster, "replace-cluster", "",
+		"name of the cluster, to confirm in a script that the backup replaces its data")
+	flags.BoolVar(&o.KeepVersion, "keep-version", false,
+		"restore the backup with the k0s version in the cluster file, instead of the backup's")
+}
+
+// Validate checks the flags.
+func (o *Options) Validate() error {
+	var err error
+	if o.FromBackup == "" && (o.ReplaceCluster != "" || o.KeepVersion) {
+		err = errors.New("--replace-cluster and --keep-version only work with --from-backup")
+	}
+	return errors.Join(o.Options.Validate(), err)
 }
 
 // Run runs the command.

@@ -37,7 +37,7 @@ func steps(op *operation.Operation, r *recovery) []step.Step {
 		controlplane.Start("Start k0s on the survivor", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		r.ifMoved(lb.Add("add-survivor", "Add it to the load balancer", cp.AllServers, nil)),
-		deleteObjects("Delete the objects of the other controllers", cp),
+		deleteObjects("Delete the objects of the other controllers", cp, nil),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		keepData("Keep the other controllers' etcd data", s, r),
 		reset("Reset the other controllers", s, r),
@@ -160,12 +160,16 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			if r.formed || r.resumed {
 				return step.ErrIrreversible
 			}
-			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel,
-				func(ctx context.Context, m *controlplane.Controller) error {
-					service := m.Conn.Service(k0s.ControllerService)
-					return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
-				})
+			return resume(ctx, s, append(r.stale(), r.survivor))
 		},
+	})
+}
+
+// resume starts k0s again on controllers that a failed run has stopped.
+func resume(ctx context.Context, s *machine.Settings, hosts []*controlplane.Controller) error {
+	return machine.Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+		service := m.Conn.Service(k0s.ControllerService)
+		return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
 	})
 }
 
@@ -250,8 +254,8 @@ func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlp
 }
 
 // deleteObjects deletes the Node, ControlNode, Lease and EtcdMember of each controller that's no longer an etcd member,
-// and the Leases of lost leaders.
-func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
+// and the Leases of lost leaders. It spares the controllers that are returning with their pods.
+func deleteObjects(title string, cp *controlplane.ControlPlane, returning []*controlplane.Controller) step.Step {
 	return step.Step{
 		ID:    "delete-objects",
 		Title: title,
@@ -272,7 +276,8 @@ func deleteObjects(title string, cp *controlplane.ControlPlane) step.Step {
 				return err
 			}
 			for _, object := range objects {
-				if object.Name == cp.Seed.Name() || isMember(object, members) {
+				owns := func(m *controlplane.Controller) bool { return m.Name() == object.Name }
+				if owns(cp.Seed) || slices.ContainsFunc(returning, owns) || isMember(object, members) {
 					continue
 				}
 				if err := k.DeleteController(ctx, object); err != nil {

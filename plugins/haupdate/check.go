@@ -129,7 +129,8 @@ func checkUpgrade(u *drift.Update, to k0s.Version) error {
 	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.FormerVersion) {
 		return err
 	}
-	if u.Controller == nil && !to.Before(from) { // a drained kubelet can skip minor versions
+	// A drained kubelet can skip minor versions. It goes back if a restore has left it newer than the API servers.
+	if u.Controller == nil && (!to.Before(from) || k0s.SameVersion(to.String(), u.APIVersion)) {
 		return nil
 	}
 	return k0s.CheckUpgrade(from, to)

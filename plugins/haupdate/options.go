@@ -17,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -184,6 +185,9 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
 		result.Changed, result.Elapsed = result.Changed+len(repairs), time.Since(o.began)
 		fmt.Fprintf(out, "%s.\n", result)
+		if len(upgraded(d.Controllers)) > 0 {
+			fmt.Fprint(out, op.ControlPlane.WayBack(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
+		}
 		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool {
 			return u.Entry.RunsKubelet()
 		}) {

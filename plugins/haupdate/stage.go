@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -90,6 +91,21 @@ func stage(ctx context.Context, op *operation.Operation, d *drift.Drift, release
 		return cli.Refuse("%w", err)
 	}
 	return nil
+}
+
+// backUp takes the backup that undoes an upgrade. Once a controller has the new version, it's too late for that.
+func backUp(title string, op *operation.Operation, controllers []*drift.Update) step.Step {
+	cp := op.ControlPlane
+	return controlplane.SaveBackup(title, cp, cp.Seed, controlplane.BeforeUpgrade).SkipIf(func() string {
+		interrupted := slices.ContainsFunc(controllers, func(u *drift.Update) bool { return u.Service.Interrupted })
+		switch due := len(upgraded(controllers)); {
+		case due == 0:
+			return "the version stays the same"
+		case due < len(controllers) || interrupted:
+			return "the upgrade has already begun"
+		}
+		return ""
+	})
 }
 
 // checkSystem returns an error if the new k0s rejects something on the host that the running one accepts. Files that

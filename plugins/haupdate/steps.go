@@ -19,6 +19,7 @@ func (o *Options) steps(op *operation.Operation, d *drift.Drift, release *machin
 	cp, s := op.ControlPlane, op.Settings
 	return []step.Step{
 		stageK0s("Upload and check the new k0s", op, d, release),
+		backUp("Take a backup", op, d.Controllers),
 		copyBundles("Copy the image bundles", s, d.Hosts()),
 		updateNodes("Update labels and taints", cp, d.Nodes),
 		markWorkers("Mark the workers for a restart", s, d),

@@ -38,6 +38,7 @@ func TestCheckChanges(t *testing.T) {
 		"skipped minor version":   {func(u *drift.Update) { u.Upgrade = "v1.37.0+k0s.0" }, ""},
 		"skipped on a controller": {func(u *drift.Update) { u.Upgrade, u.Controller = "v1.37.0+k0s.0", &controlplane.Controller{} }, "v1.36"},
 		"downgrade":               {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
+		"newer than the API":      {func(u *drift.Update) { u.Upgrade, u.APIVersion = "v1.35.5+k0s.0", "v1.35.5+k0s.0" }, ""},
 		"upgrade taken back":      {goBack("v1.35.5+k0s.0", "v1.35.5+k0s.0"), ""},
 		"back to another version": {goBack("v1.35.4+k0s.0", "v1.35.5+k0s.0"), "downgrade"},
 		"etcd can't go back":      {goBack("v1.35.5+k0s.0", ""), "downgrade"},

@@ -132,6 +132,13 @@ func (s *site) rebootBalancers(names []string) {
 	}
 }
 
+// The drop-in's format has changed with containerd 2 in k0s v1.36. Pods in the lab need this setting.
+const (
+	dropIn    = "/etc/k0s/containerd.d/lab.toml"
+	oldFormat = `version = 2\n[plugins.'io.containerd.grpc.v1.cri']\nrestrict_oom_score_adj = true`
+	newFormat = `version = 3\n[plugins.'io.containerd.cri.v1.runtime']\nrestrict_oom_score_adj = true`
+)
+
 // TestBenchUpgrade upgrades controllers and workers from K0S_BINARY to K0S_UPGRADE, while they run pods.
 func TestBenchUpgrade(t *testing.T) {
 	newer := os.Getenv("K0S_UPGRADE")
@@ -140,10 +147,6 @@ func TestBenchUpgrade(t *testing.T) {
 	}
 	workers := []string{"worker-1", "worker-2"}
 	s := newSite(t, append([]string{"guide"}, workers...)...)
-	// The drop-in's format has changed with containerd 2 in k0s v1.36. Pods in the lab need this setting.
-	const dropIn = "/etc/k0s/containerd.d/lab.toml"
-	const oldFormat = `version = 2\n[plugins.'io.containerd.grpc.v1.cri']\nrestrict_oom_score_adj = true`
-	const newFormat = `version = 3\n[plugins.'io.containerd.cri.v1.runtime']\nrestrict_oom_score_adj = true`
 	isOld, format := s.k0sVersion().Minor < 36, newFormat
 	if isOld {
 		format = oldFormat

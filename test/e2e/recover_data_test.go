@@ -116,7 +116,7 @@ func TestRestoreFaults(t *testing.T) {
 	t.Run("the cluster still runs", func(t *testing.T) {
 		s := s.in(t)
 		before := s.fingerprint()
-		s.says(s.recover(3, restore...), "k0s is running")
+		s.says(s.recover(3, restore...), "--replace-cluster")
 		s.write(clusterFile{members: controller(spare)})
 		s.says(s.recover(3, restore...), "still runs")
 		s.sh(loadBalancer, "systemctl stop haproxy")
@@ -137,7 +137,7 @@ func TestRestoreFaults(t *testing.T) {
 		s.checkObjects(spare, keys)
 		s.sh(spare, "test -e /srv/etcd/member/snap/db")
 		s.awaitServers(production)
-		s.says(s.recover(3, restore...), "k0s is running")
+		s.says(s.recover(3, restore...), "--replace-cluster")
 	})
 	t.Run("etcd is a link", func(t *testing.T) {
 		s := s.in(t)
@@ -161,7 +161,8 @@ func TestRestoreFaults(t *testing.T) {
 
 // restoreIdle are the steps of a restore that have nothing to do on one controller, or that finish while the next run starts.
 var restoreIdle = []string{
-	"prepare", "hooks-before", "hooks-after", "await-api", "allow-haproxy", "install-syncer-helper", "retire-load-balancers", "assign-address",
+	"prepare", "hooks-before", "hooks-after", "await-api", "stage-k0s", "save-backup", "stop-all", "keep-data", "change-version",
+	"restore-files", "allow-haproxy", "install-syncer-helper", "retire-load-balancers", "assign-address",
 	"add-external-address", "repair-kubernetes-default", "join", "add-to-load-balancer", "set-keepalive", "join-workers",
 	"clear-tokens", "repoint-workers", "write-kubeconfig", "install-syncer", "await-workers",
 }

@@ -177,7 +177,12 @@ func (s *site) command(ctx context.Context, plugin string, args ...string) *exec
 // run runs a plugin in the site's folder, without a terminal. When ctx ends, it kills the plugin with SIGKILL.
 func (s *site) run(ctx context.Context, plugin string, args ...string) result {
 	s.t.Helper()
-	command := s.command(ctx, plugin, args...)
+	return s.finish(s.command(ctx, plugin, args...))
+}
+
+// finish runs a command until it ends.
+func (s *site) finish(command *exec.Cmd) result {
+	s.t.Helper()
 	var stdout, stderr bytes.Buffer
 	command.Stdout, command.Stderr = &stdout, &stderr
 	start := time.Now()

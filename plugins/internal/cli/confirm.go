@@ -39,7 +39,7 @@ func (c *Confirmer) Confirm(ctx context.Context, question, fix string) error {
 // terminal, it fails, and fix says which flag answers the question in advance.
 func (c *Confirmer) ConfirmName(ctx context.Context, question, name, fix string) error {
 	if !c.Terminal {
-		return Refuse("can't ask whether %s is powered off without a terminal: %s", name, fix)
+		return Refuse("can't ask for the name %s without a terminal: %s", name, fix)
 	}
 	answer, err := c.read(ctx, question)
 	if err == nil && answer != name {

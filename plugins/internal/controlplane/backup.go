@@ -109,7 +109,9 @@ func (cp *ControlPlane) backupTimers(ctx context.Context, wanted *k0s.BackupSche
 	if err != nil {
 		return nil, err
 	}
-	stagger(all, *wanted)
+	settings := *wanted
+	settings.Cluster = cp.File.Cluster.Name
+	stagger(all, settings)
 	return all, machine.Each(ctx, all, cp.Parallel, func(ctx context.Context, t *backupTimer) (err error) {
 		t.current, err = t.K0s.HasBackupSchedule(ctx, t.want)
 		return err

@@ -43,6 +43,8 @@ type Update struct {
 	Changes []Change // for people; empty if nothing has to change
 	Applied bool     // k0s runs with these changes now
 
+	APIVersion string // for a worker, the k0s version of the control plane
+
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
 	Fields     []config.Change          // that differ in it
@@ -69,7 +71,7 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	}
 	for _, m := range machine.Working(workers) {
 		if !m.New {
-			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation("")})
+			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation(""), APIVersion: cp.Seed.Facts.K0sVersion})
 		}
 	}
 	var local machine.Samples

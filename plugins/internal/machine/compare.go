@@ -165,6 +165,28 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool
 	return changed, err
 }
 
+// ForgetFiles removes the files with these paths from the host's entry, for the rest of the run.
+func (m *Machine) ForgetFiles(paths []string) error {
+	isListed := func(path string) bool { return slices.Contains(paths, path) }
+	if !slices.ContainsFunc(m.PlannedFiles(), isListed) {
+		return nil
+	}
+	var kept []*config.UploadFile
+	for _, f := range m.files() {
+		copies, err := new(Samples).copies(f)
+		if err != nil {
+			return err
+		}
+		for _, c := range copies {
+			if !isListed(c.Path) {
+				kept = append(kept, c.Entry)
+			}
+		}
+	}
+	m.Entry.Files = kept
+	return nil
+}
+
 // Paths returns the paths of the files on the host.
 func Paths(files []Copy) []string {
 	paths := make([]string, len(files))

@@ -1,0 +1,82 @@
+package habackup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/cli-runtime/pkg/printers"
+
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// listOptions are the flags of `kubectl ha-backup list`.
+type listOptions struct {
+	operation.Options
+	Output string // empty for a table
+}
+
+func newList(streams genericiooptions.IOStreams) *cobra.Command {
+	o := &listOptions{Options: readOnlyOptions(streams)}
+	command := &cobra.Command{
+		Use:   "list [-f FILE] [-o json]",
+		Short: "List the backups on the controllers",
+		Long: `List the backups on the controllers: the scheduled ones, and those from before an upgrade or a restore.
+
+kubectl ha-backup verify and kubectl ha-recover --from-backup accept their names.`,
+		Example: `  # List the backups, the oldest first
+  kubectl ha-backup list -f cluster.yaml`,
+		Args: cli.NoArguments,
+		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+	}
+	o.AddClusterFlags(command.Flags())
+	o.AddDiscovery(command.Flags())
+	command.Flags().StringVarP(&o.Output, "output", "o", "", "output format: json")
+	return command
+}
+
+// Validate checks the flags.
+func (o *listOptions) Validate() error {
+	if o.Output != "" && o.Output != "json" {
+		return fmt.Errorf("--output=%s: must be json", o.Output)
+	}
+	return o.Options.Validate()
+}
+
+// Run prints the backups. If a controller is unreachable, it prints the others, and returns an error.
+func (o *listOptions) Run(ctx context.Context) error {
+	op, err := o.Connect(ctx, commandName+" list")
+	if err != nil {
+		return err
+	}
+	defer op.Close()
+	all, err := op.ControlPlane.SavedBackups(ctx)
+	err = errors.Join(append(op.ControlPlane.Problems(), err)...)
+	switch {
+	case o.Output == "json":
+		return errors.Join(err, cli.PrintJSON(o.Out, all))
+	case len(all) > 0:
+		return errors.Join(err, printBackups(o.Out, all))
+	case err == nil:
+		fmt.Fprintf(o.ErrOut, "The controllers have no backups. To take them regularly, run: %s\n",
+			o.WithClusterFlags(commandName+" schedule"))
+	}
+	return err
+}
+
+func printBackups(out io.Writer, all []controlplane.SavedBackup) error {
+	table := printers.GetNewTabWriter(out)
+	fmt.Fprintln(table, "NAME\tCONTROLLER\tTAKEN\tSIZE\tK0S")
+	for _, b := range all {
+		fmt.Fprintf(table, "%s\t%s\t%s\t%.1f MB\t%s\n", b.Name, b.Controller, b.Taken.Local().Format(time.DateTime),
+			float64(b.Size)/(1<<20), cmp.Or(b.K0s, "unknown"))
+	}
+	return table.Flush()
+}

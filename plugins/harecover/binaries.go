@@ -1,0 +1,132 @@
+package harecover
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// binaries is the k0s version of a restored cluster, and how the hosts get it.
+type binaries struct {
+	version string // empty if the binaries on the hosts or in k0sBinaryPath decide
+	inFile  string // spec.k0s.version
+
+	fresh    *machine.Release   // for a first controller that's new
+	changing []*machine.Machine // hosts of the cluster that have another version
+	release  *machine.Release   // for those
+}
+
+// chooseVersion returns the version of the restored cluster. running is that of the first controller, or empty.
+func chooseVersion(ofBackup string, wants config.K0s, running string, keep bool) (string, error) {
+	other := cmp.Or(wants.Version, running)
+	switch {
+	case ofBackup == "", keep && other == "":
+		return other, nil
+	case keep:
+		from, _ := k0s.ParseVersion(ofBackup) // ReadBackup has checked it
+		to, err := k0s.ParseVersion(other)
+		if err == nil && k0s.CheckUpgrade(from, to) != nil {
+			err = fmt.Errorf("k0s %s can't run a backup from %s: rerun without --keep-version", to, from)
+		}
+		return to.String(), err
+	case wants.SHA256 != nil && !k0s.SameVersion(ofBackup, wants.Version):
+		return "", fmt.Errorf("the backup is from k0s %s, but the %s document is for %s: write the backup's version and "+
+			"its checksums in the cluster file", ofBackup, config.KindK0sChecksums, wants.Version)
+	}
+	return ofBackup, nil
+}
+
+// planBinaries chooses the version, which replaces the one in the cluster file for the rest of the run.
+func planBinaries(ctx context.Context, op *operation.Operation, file *backup.File, keep bool) (*binaries, []error) {
+	cp := op.ControlPlane
+	wants := &cp.File.Cluster.K0s
+	b := &binaries{inFile: wants.Version}
+	var err error
+	if b.version, err = chooseVersion(file.K0s, *wants, cp.Version(), keep); err != nil {
+		return b, []error{err}
+	}
+	wants.Version = b.version
+	b.changing = machine.Filter(op.Hosts(), func(m *machine.Machine) bool {
+		if m.New || m.CA != file.Fingerprint || b.version == "" {
+			return false
+		}
+		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.version)
+	})
+	var forNew, forOthers []error
+	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, *wants, "")
+	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Machines(), *wants)
+	return b, append(forNew, forOthers...)
+}
+
+// tooNew reports whether a worker with this k0s would be newer than the API servers.
+func (b *binaries) tooNew(version string) bool { return k0s.Older(b.version, version) }
+
+// describe returns a line for each host whose version changes.
+func (b *binaries) describe() []string {
+	var lines []string
+	for _, m := range b.changing {
+		lines = append(lines, fmt.Sprintf("%s: change k0s from %s to %s: %s", m.Name(), m.Facts.K0sVersion, b.version,
+			b.release.Source(m)))
+	}
+	return lines
+}
+
+// pathOn returns where a host has the binary of the restored cluster, before use.
+func (b *binaries) pathOn(m *machine.Machine) string {
+	if slices.Contains(b.changing, m) {
+		return m.NewBinary()
+	}
+	return m.K0s.Binary
+}
+
+// use replaces the host's binary, if its version changes.
+func (b *binaries) use(ctx context.Context, m *machine.Machine) error {
+	if !slices.Contains(b.changing, m) {
+		return nil
+	}
+	if err := m.K0s.DropFormer(ctx); err != nil {
+		return err
+	}
+	return m.UseNewBinary(ctx)
+}
+
+// stageBinaries copies the binary to the hosts. They don't use it yet.
+func stageBinaries(title string, s *machine.Settings, b *binaries) step.Step {
+	return step.Step{
+		ID:     "stage-k0s",
+		Title:  title,
+		Skip:   step.SkipIfNone(func() []*machine.Machine { return b.changing }, "the version stays the same"),
+		Detail: func(context.Context) ([]string, error) { return b.describe(), nil },
+		Run: func(ctx context.Context) error {
+			err := s.EachHost(ctx, b.changing, func(ctx context.Context, m *machine.Machine) error {
+				_, err := b.release.Stage(ctx, s, m)
+				return err
+			})
+			if err != nil {
+				return fmt.Errorf("%w\nThe restore needs k0s %s. Set k0sBinaryPath to that binary, or rerun with "+
+					"--keep-version", err, b.version)
+			}
+			return nil
+		},
+	}
+}
+
+// switchControllers comes after the data has moved, because an older etcd may not read it.
+func switchControllers(title string, s *machine.Settings, b *binaries) step.Step {
+	hosts := machine.Filter(b.changing, func(m *machine.Machine) bool { return m.Entry.IsController() })
+	return step.Step{
+		ID:    "change-version",
+		Title: title,
+		Skip:  step.SkipIfNone(func() []*machine.Machine { return hosts }, "it stays the same"),
+		Run:   func(ctx context.Context) error { return machine.Each(ctx, hosts, s.Parallel, b.use) },
+	}
+}

@@ -1,0 +1,110 @@
+package harecover
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// hostFiles are the configuration files that a controller gets from the backup.
+type hostFiles struct {
+	*controlplane.Controller
+	files       []*config.UploadFile
+	overwritten []string // paths of those that it already has
+}
+
+// planFiles returns the files for each controller, or an error if one would lack a file that it needs to start.
+func planFiles(ctx context.Context, cp *controlplane.ControlPlane, file *backup.File) ([]hostFiles, error) {
+	var all []hostFiles
+	var errs []error
+	for _, m := range cp.Controllers() {
+		h, err := planFilesOf(ctx, m, file)
+		all, errs = append(all, h), append(errs, m.At(err))
+	}
+	return all, errors.Join(errs...)
+}
+
+// planFilesOf makes the backup's version of a file count if all controllers need the same one, like an encryption key.
+// It then wins over the cluster file, too. Other files, like a server's private key, only fill gaps.
+func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.File) (hostFiles, error) {
+	h := hostFiles{Controller: m}
+	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(file.ConfigFiles)), m.K0s.Creates)
+	shared := machine.Filter(paths, func(path string) bool {
+		return slices.ContainsFunc(file.Settings.NeededFiles(), func(needed config.NeededFile) bool {
+			return needed.Path == path && !needed.PerHost()
+		})
+	})
+	if err := m.ForgetFiles(shared); err != nil {
+		return h, err
+	}
+	missing, err := m.Missing(ctx, paths...)
+	if err != nil {
+		return h, err
+	}
+	var planned []string
+	if m.New { // others don't get the files from the cluster file
+		planned = m.PlannedFiles()
+	}
+	for _, path := range paths {
+		saved, exists := file.ConfigFiles[path], !slices.Contains(missing, path)
+		if !slices.Contains(shared, path) && (exists || slices.Contains(planned, path)) {
+			continue
+		}
+		h.files = append(h.files, &config.UploadFile{
+			Name: path, Dst: path, Data: cmp.Or(string(saved.Content), "\n"),
+			Perm: fmt.Sprintf("%04o", saved.Mode), User: saved.User, Group: saved.Group,
+		})
+		if exists {
+			h.overwritten = append(h.overwritten, path)
+		}
+	}
+	if len(m.Entry.Hooks.Before) > 0 && m.New { // a hook may create the others
+		return h, nil
+	}
+	return h, m.CheckFiles(ctx, file.Settings, append(planned, paths...))
+}
+
+// describeFiles returns a line for each file, with the controllers that get it.
+func describeFiles(all []hostFiles) []string {
+	hosts := map[string][]string{}
+	for _, h := range all {
+		for _, f := range h.files {
+			hosts[f.Dst] = append(hosts[f.Dst], h.Name())
+		}
+	}
+	var lines []string
+	for _, path := range slices.Sorted(maps.Keys(hosts)) {
+		lines = append(lines, fmt.Sprintf("%s: write %s from the backup", strings.Join(hosts[path], ", "), path))
+	}
+	return lines
+}
+
+// restoreFiles comes after the data, which may contain some of these files with other owners.
+func restoreFiles(title string, s *machine.Settings, all []hostFiles) step.Step {
+	return step.Step{
+		ID:     "restore-files",
+		Title:  title,
+		Skip:   step.SkipIfNone(func() []string { return describeFiles(all) }, "there are none"),
+		Detail: func(context.Context) ([]string, error) { return describeFiles(all), nil },
+		Run: func(ctx context.Context) error {
+			return machine.Each(ctx, all, s.Parallel, func(ctx context.Context, h hostFiles) error {
+				for _, f := range h.files {
+					if err := h.PutFile(ctx, s, f); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+}

@@ -65,6 +65,10 @@ sync
 mv "$new" "$file"
 echo "wrote $file"
 
+key=$(grep encryption-provider-config /etc/k0s/k0s.yaml | named_files | tail -n 1)
+[ -z "$key" ] || cut -d ' ' -f 6- "$part/kubectl-ha.txt" | grep -qxF "$key" ||
+	fail "the backup lacks the encryption key $key: copy that file from another controller"
+
 # Delete the oldest backups, but never the new one, whatever its time is.
 ls -t "$folder"/k0s-backup-*.tar.gz | grep -vxF "$file" | tail -n "+$KEEP" | while read -r old; do
 	rm -f "$old"

@@ -16,11 +16,15 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// unpackBackup restores the backup from standard input in the new folder $staged. With another status socket, k0s also does
-// that while it runs (k0s v1.36.3, cmd/restore).
+// unpackBackup restores the backup from standard input in the new folder $staged. It hides a running k0s, because `k0s
+// restore` would use that one's data directory, and then refuse (k0s v1.36.3, pkg/config/cli.go).
 const unpackBackup = `umask 077
-rm -rf "$staged" && mkdir -p "$staged/tmp" && TMPDIR=$staged/tmp "$k0s" restore - --config-out "$staged/k0s.yaml" \
-	--data-dir "$staged/data" --status-socket "$staged/none" 9>&- 2>"$staged/log" || {
+alone() {
+	[ ! -d /run/k0s ] || set -- unshare -m sh -c 'mount -t tmpfs hidden /run/k0s && exec "$@"' - "$@"
+	TMPDIR=$staged/tmp "$@" 9>&- 2>"$staged/log"
+}
+rm -rf "$staged" && mkdir -p "$staged/tmp" &&
+	alone "$k0s" restore - --config-out "$staged/k0s.yaml" --data-dir "$staged/data" || {
 	{ grep -m 1 '^panic' "$staged/log" || tail -n 1 "$staged/log"; } >&2
 	exit 1
 }
@@ -74,7 +78,7 @@ trap 'rm -rf "$staged" "$member.part"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 umask 077
 rm -rf "$member.part" && mkdir -p "${member%/*}" && mv "$staged/data/etcd/member" "$member.part" &&
-	rm -rf "$staged/data/etcd" "$member" && cp -a "$staged/data"/* "$data" &&
+	rm -rf "$staged/data/etcd" "$member" && cp -a --remove-destination "$staged/data"/* "$data" &&
 	find "$data/pki" "$member.part" -exec sync {} + && echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
 
 // Restore makes the backup from StageRestore the data of a host that has no etcd data. The note stays with the data.

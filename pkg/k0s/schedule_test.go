@@ -253,6 +253,7 @@ func TestFailedBackupsDeleteNothing(t *testing.T) {
 		"truncated":      {func(h *backupHost) { h.write("/archive", whole[:len(whole)-9], 0o600) }, "", "unexpected end of file", 1},
 		"without keys":   {func(h *backupHost) { h.write("/archive", string(k0stest.Backup(t, incomplete)), 0o600) }, "", "pki/ca.key is missing", 1},
 		"damaged":        {func(h *backupHost) { h.write("/archive", string(k0stest.Backup(t, damaged)), 0o600) }, "", "the checksum of etcd's snapshot doesn't match", 1},
+		"key is missing": {func(h *backupHost) { h.write(ConfigPath, "encryption-provider-config: /none", 0o600) }, "", "lacks the encryption key /none", 2},
 		"copying fails":  {func(*backupHost) {}, "exit 7", "the copy command failed for ", 1},
 	} {
 		t.Run(name, func(t *testing.T) {

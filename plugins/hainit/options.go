@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"path"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -101,7 +103,7 @@ func check(ctx context.Context, op *operation.Operation,
 	var release *machine.Release
 	var found []error
 	if cp.Seed != nil {
-		problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx))
+		problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx), checkNotRestoring(ctx, cp))
 		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
@@ -138,6 +140,22 @@ func check(ctx context.Context, op *operation.Operation,
 			op.Options.WithClusterFlags("kubectl ha-update"), changes))
 	}
 	return release, syncer, nil
+}
+
+// checkNotRestoring returns an error if a restore has moved all etcd data aside. k0s would create an empty cluster with
+// the same CA, and the kubelets would stop their pods.
+func checkNotRestoring(ctx context.Context, cp *controlplane.ControlPlane) []error {
+	if !cp.Existed() || slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
+		return m.EtcdData || m.Starts()
+	}) {
+		return nil
+	}
+	kept, err := cp.Seed.K0s.KeptData(ctx)
+	if len(kept) > 0 {
+		err = fmt.Errorf("an interrupted restore has moved its etcd data to %s: run `kubectl ha-recover --from-backup` "+
+			"again", path.Dir(kept[0]))
+	}
+	return machine.Problems(cp.Seed.At(err))
 }
 
 // describeDrift lists the settings that ha-init doesn't change on running hosts.

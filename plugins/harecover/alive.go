@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -49,7 +50,8 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 			})
 		}
 	}
-	if !slices.ContainsFunc(cp.Machines(), (*machine.Machine).Starts) { // otherwise, these controllers respond
+	ours := r.restored && cp.Seed.Starts() || slices.ContainsFunc(r.replaced, (*controlplane.Controller).Starts)
+	if !ours { // otherwise, the controllers in the file respond
 		addresses := []string{lb.Config.Address, r.config.VirtualAddress()}
 		if config.SameAddress(r.backup.Address(), lb.Config.Address) {
 			addresses = append(addresses, r.backup.Settings.PeerAddress()) // the load balancer may have failed

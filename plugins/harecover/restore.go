@@ -132,7 +132,8 @@ func (r *restoration) compare(ctx context.Context, op *operation.Operation) ([][
 	if len(r.replaced) == 0 || !m.Seen.Serving() || k0s.Older(m.Facts.K0sVersion, r.backup.K0s) {
 		return nil, nil
 	}
-	op.Settings.Report.Info("starting the backup on " + m.Name() + " to verify it")
+	op.Settings.Report.Info(fmt.Sprintf("verifying the backup of %s from %s on %s", r.backup.Address(),
+		r.backup.Taken.Local().Format(time.DateTime), m.Name()))
 	encryption := r.backup.Encryption()
 	if path := r.config.EncryptionConfig(); encryption == nil && path != "" { // then the host's own stays
 		encryption, _ = m.Conn.ReadFile(ctx, path) // without it, the Secrets are unreadable
@@ -143,7 +144,7 @@ func (r *restoration) compare(ctx context.Context, op *operation.Operation) ([][
 		return nil, nil
 	}
 	if err != nil {
-		return nil, cli.Refuse("%w", err)
+		return nil, cli.Refuse("%w\nTo restore it anyway, run `k0s stop` on all controllers first", err)
 	}
 	var now []kube.Count
 	if api, err := m.API(ctx); err == nil {
@@ -205,7 +206,20 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVe
 	if !r.restored {
 		err = errors.Join(err, cp.Seed.At(cp.Seed.K0s.CheckRestore(ctx, r.backup.Backup)))
 	}
-	return slices.Concat(problems, machine.Problems(err), r.checkGone(ctx, op))
+	return slices.Concat(problems, machine.Problems(err), r.checkGone(ctx, op), r.checkRejoin(ctx, op))
+}
+
+// checkRejoin returns what would stop the run once a cluster's controllers have stopped.
+func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) []error {
+	if len(r.replaced) == 0 {
+		return nil
+	}
+	cp := op.ControlPlane
+	noSpace := machine.Each(ctx, r.replaced, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+		return m.K0s.CheckCopy(ctx)
+	})
+	return slices.Concat(machine.Problems(noSpace), operation.CheckWorkers(cp, op.Workers),
+		op.BalancersInMaintenance().Errors(), op.LoadBalancer.Check(ctx, cp.Addresses(), nil))
 }
 
 // chooseSeed finds out whether the run continues an interrupted one. Otherwise, all etcd data is replaced.
@@ -234,7 +248,7 @@ func (r *restoration) continues(m *controlplane.Controller) bool {
 func (r *restoration) checkData(cp *controlplane.ControlPlane) []error {
 	var problems []error
 	for _, m := range cp.Controllers() {
-		used := m.BelongsToCluster() || m.EtcdData || m.Starts()
+		used := m.BelongsToCluster() || m.EtcdData || m.Starts() && !r.restored // otherwise, it may be joining
 		if used && m.CA != r.backup.Fingerprint || m.Facts.Services[k0s.WorkerService] == "active" {
 			problems = append(problems, m.At(fmt.Errorf("it has data of another cluster than the backup: correct the "+
 				"cluster file, or copy %s to a safe place, and run `k0s stop; k0s reset` on it", m.Entry.DataDirOrDefault())))

@@ -120,7 +120,7 @@ func savePresent(title string, op *operation.Operation, r *restoration) step.Ste
 		case len(r.replaced) == 0:
 			return "no data is replaced"
 		case from == nil || !from.Running():
-			return "k0s isn't running"
+			return "no controller can provide one"
 		}
 		return ""
 	})
@@ -289,6 +289,7 @@ func restartWorkers(title string, op *operation.Operation, r *restoration) step.
 			return err
 		}
 		r.unknownNodes = unknownNodes(op.Snapshot.Objects.Nodes, nodes, op.Hosts())
+		leaveOutUnreachable(op, nodes)
 		return op.Settings.EachHost(ctx, machine.Filter(op.Workers, joined), func(ctx context.Context, m *machine.Machine) error {
 			if err := r.binaries.use(ctx, m); err != nil {
 				return err
@@ -304,6 +305,18 @@ func restartWorkers(title string, op *operation.Operation, r *restoration) step.
 			return nil
 		})
 	}}
+}
+
+// leaveOutUnreachable removes unreachable workers without a Node from the rest of the run. The steps of ha-init would
+// take them for new hosts, and refuse to join the controllers.
+func leaveOutUnreachable(op *operation.Operation, nodes []kube.Node) {
+	cluster := op.ControlPlane.File.Cluster
+	for _, m := range machine.Unreachable(op.Workers) {
+		if !slices.ContainsFunc(nodes, func(n kube.Node) bool { return machine.IsNodeOf(n, m.Entry) }) {
+			op.Settings.ContinueWithout(m, m.Problem)
+			cluster.Hosts = slices.DeleteFunc(cluster.Hosts, func(h *config.HostEntry) bool { return h == m.Entry })
+		}
+	}
 }
 
 // unknownNodes returns the names of the Nodes that the restore has removed, and that belong to none of the hosts.

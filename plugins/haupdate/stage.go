@@ -97,7 +97,9 @@ func stage(ctx context.Context, op *operation.Operation, d *drift.Drift, release
 func backUp(title string, op *operation.Operation, controllers []*drift.Update) step.Step {
 	cp := op.ControlPlane
 	return controlplane.SaveBackup(title, cp, cp.Seed, controlplane.BeforeUpgrade).SkipIf(func() string {
-		interrupted := slices.ContainsFunc(controllers, func(u *drift.Update) bool { return u.Service.Interrupted })
+		interrupted := slices.ContainsFunc(controllers, func(u *drift.Update) bool {
+			return u.Service.Interrupted && !k0s.SameVersion(u.Service.FormerVersion, u.Service.Version)
+		})
 		switch due := len(upgraded(controllers)); {
 		case due == 0:
 			return "the version stays the same"

@@ -40,20 +40,7 @@ const webService = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web
 func (s *site) serveWeb(node string) (probe func(context.Context) error) {
 	s.sh(guide[0], "k0s kubectl apply -f - <<'END'\n"+strings.Replace(webService, "IMAGE", s.pauseImage(node), 1)+"\nEND")
 	api := s.api()
-	// k0s v1.36.3 can create a new Node's Lease without a time. The controller manager then ignores the renewals, and
-	// marks the Node as not ready for a few seconds, 50 s after it has joined.
-	s.eventually("the Nodes are past their first minute", func(ctx context.Context) error {
-		nodes, err := api.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return err
-		}
-		for _, n := range nodes.Items {
-			if time.Since(n.CreationTimestamp.Time) < time.Minute || !kube.NodeOf(&n).Ready {
-				return errors.New(n.Name)
-			}
-		}
-		return nil
-	})
+	s.awaitSettledNodes()
 	s.sh(guide[0], "k0s kubectl rollout status --timeout=3m deployment/web")
 	return func(ctx context.Context) error {
 		list, err := api.Client.DiscoveryV1().EndpointSlices("default").List(ctx, metav1.ListOptions{LabelSelector: "kubernetes.io/service-name=web"})
@@ -74,6 +61,24 @@ func (s *site) serveWeb(node string) (probe func(context.Context) error) {
 		_, err = s.host(loadBalancer).Exec(ctx, "for a in "+strings.Join(ready, " ")+"; do exec 3<>/dev/tcp/$a/80 || exit; done", nil)
 		return err
 	}
+}
+
+// awaitSettledNodes waits until a flaw of new Nodes is over. k0s v1.36.3 can create their Lease without a time. The controller
+// manager then ignores the renewals, and marks the Node as not ready for a few seconds, 50 s after it has joined.
+func (s *site) awaitSettledNodes() {
+	api := s.api()
+	s.eventually("the Nodes are past their first minute", func(ctx context.Context) error {
+		nodes, err := api.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return err
+		}
+		for _, n := range nodes.Items {
+			if time.Since(n.CreationTimestamp.Time) < time.Minute || !kube.NodeOf(&n).Ready {
+				return errors.New(n.Name)
+			}
+		}
+		return nil
+	})
 }
 
 // whileServing checks twice a second that the Service responds, while act runs.

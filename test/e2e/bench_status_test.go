@@ -28,6 +28,7 @@ func TestBenchStatus(t *testing.T) {
 			s := s.in(t)
 			s.write(c.file)
 			s.mustInit()
+			s.awaitSettledNodes()
 			if r := s.run(t.Context(), haStatus, "-f", "cluster.yaml", "--wait=3m"); r.code != 0 {
 				t.Fatalf("the cluster isn't healthy:\n%s%s", r.stderr, r.stdout)
 			}

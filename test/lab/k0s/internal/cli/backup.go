@@ -79,8 +79,8 @@ func newRestore(log *slog.Logger) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if _, err := status.Read(v.StatusSocketPath); err == nil {
-				return errors.New("k0s seems to be running! k0s must be down during the restore operation")
+			if held, err := vars.Held(v); err != nil || held {
+				return errors.Join(err, errors.New("k0s seems to be running! k0s must be down during the restore operation"))
 			}
 			from := cmd.InOrStdin()
 			if args[0] != "-" {

@@ -19,8 +19,9 @@ import (
 // Trial is a temporary etcd and API server with the data of a backup. Both only listen on the loopback interface. They
 // have none of the cluster's certificates, so the cluster and the trial can't authenticate to each other.
 type Trial struct {
-	// Identity is a self-signed certificate with its key, in PEM. It's the CA, and identifies both servers and clients.
-	Identity   []byte
+	// Certificate is self-signed, in PEM. It's the CA, and identifies both servers and clients.
+	Certificate, Key []byte
+
 	Encryption []byte   // the EncryptionConfiguration; nil if there's none
 	APIFlags   []string // that the API server needs to understand the data, such as --etcd-prefix
 	// Port is that of the API server. etcd uses the next two.
@@ -102,7 +103,7 @@ func (t Trial) addFiles(to *tar.Writer) error {
 	}
 	return errors.Join(
 		to.WriteHeader(&tar.Header{Typeflag: tar.TypeDir, Name: "pki", Mode: 0o700}),
-		add("pki/trial.pem", t.Identity), add("pki/encryption.yaml", t.Encryption),
+		add("pki/trial.crt", t.Certificate), add("pki/trial.key", t.Key), add("pki/encryption.yaml", t.Encryption),
 		add("pki/egress.yaml", []byte(trialEgress)), add(backupConfig, []byte(trialConfig)))
 }
 

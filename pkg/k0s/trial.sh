@@ -1,7 +1,7 @@
 # Runs etcd and an API server with the data in $staged, until standard input is closed or $seconds have passed. The
 # arguments are more flags for the API server.
 echo 1000 >/proc/self/oom_score_adj # if memory runs out, the real control plane survives
-pem=$staged/data/pki/trial.pem
+crt=$staged/data/pki/trial.crt key=$staged/data/pki/trial.key
 exec 3<&0 # a background command would otherwise read from /dev/null
 timeout "$seconds" cat <&3 >/dev/null 2>&1 9>&- &
 reader=$! programs=
@@ -19,7 +19,8 @@ tick() {
 	for program in $programs; do
 		kill -0 "${program#*:}" 2>/dev/null && continue
 		log=$staged/${program%:*}.log
-		echo "${program%:*} doesn't start: $(grep -m 1 -E '^panic|"level":"(fatal|panic)"' "$log" || tail -n 1 "$log")" >&2
+		cause=$(grep -m 1 -E '^panic|"level":"(fatal|panic)"' "$log" || tail -n 1 "$log")
+		printf '%s has ended: %s\n' "${program%:*}" "${cause%%,\"stacktrace*}" >&2
 		exit 1
 	done
 	sleep 0.2 2>/dev/null || sleep 1
@@ -27,14 +28,14 @@ tick() {
 
 start etcd --data-dir "$staged/data/etcd" --quota-backend-bytes -1 \
 	--listen-client-urls "$clients" --advertise-client-urls "$clients" --listen-peer-urls "$peers" \
-	--client-cert-auth --trusted-ca-file "$pem" --cert-file "$pem" --key-file "$pem" \
-	--peer-client-cert-auth --peer-trusted-ca-file "$pem" --peer-cert-file "$pem" --peer-key-file "$pem"
+	--client-cert-auth --trusted-ca-file "$crt" --cert-file "$crt" --key-file "$key" \
+	--peer-client-cert-auth --peer-trusted-ca-file "$crt" --peer-cert-file "$crt" --peer-key-file "$key"
 until grep -qs 'ready to serve client requests' "$staged/etcd.log"; do tick; done
 
 start kube-apiserver --bind-address 127.0.0.1 --advertise-address 127.0.0.1 --endpoint-reconciler-type none \
-	--etcd-servers "$clients" --etcd-cafile "$pem" --etcd-certfile "$pem" --etcd-keyfile "$pem" \
-	--tls-cert-file "$pem" --tls-private-key-file "$pem" --client-ca-file "$pem" --cert-dir "$staged/tmp" \
-	--service-account-issuer https://trial.invalid --service-account-key-file "$pem" \
-	--service-account-signing-key-file "$pem" --anonymous-auth=false --authorization-mode AlwaysDeny \
+	--etcd-servers "$clients" --etcd-cafile "$crt" --etcd-certfile "$crt" --etcd-keyfile "$key" \
+	--tls-cert-file "$crt" --tls-private-key-file "$key" --client-ca-file "$crt" --cert-dir "$staged/tmp" \
+	--service-account-issuer https://trial.invalid --service-account-key-file "$key" \
+	--service-account-signing-key-file "$key" --anonymous-auth=false --authorization-mode AlwaysDeny \
 	--egress-selector-config-file "$staged/data/pki/egress.yaml" --watch-cache=false "$@"
 while :; do tick; done

@@ -83,7 +83,7 @@ func TestRestoreInPlace(t *testing.T) {
 				killed = append(killed, moment)
 				return first
 			}, "--from-backup="+undo, replaceLab).code
-			if killed[len(killed)-1] == "restore-backup" && s.sh(guide[0], "find /var/lib/k0s/etcd -path '*/member/snap/db'") == "" {
+			if code < 0 && killed[len(killed)-1] == "restore-backup" && s.sh(guide[0], "find /var/lib/k0s/etcd -path '*/member/snap/db'") == "" {
 				s.says(s.haInit(), "an interrupted restore")
 			}
 			if code > 0 {

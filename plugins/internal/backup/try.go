@@ -34,12 +34,12 @@ func (f *File) Try(ctx context.Context, s *machine.Settings, m *machine.Machine,
 		Encryption: encryption, APIFlags: f.Settings.StorageFlags(), Port: freePorts(m.Facts.ListeningTCP),
 		Limit: 2 * s.Timeout,
 	}
-	if trial.Identity, err = newIdentity(time.Now()); err != nil {
+	if trial.Certificate, trial.Key, err = newIdentity(time.Now()); err != nil {
 		return nil, err
 	}
 	api, err := kube.ConnectTo(&rest.Config{
 		Host: fmt.Sprintf("https://127.0.0.1:%d", trial.Port), Dial: m.Conn.DialContext,
-		TLSClientConfig: rest.TLSClientConfig{CAData: trial.Identity, CertData: trial.Identity, KeyData: trial.Identity},
+		TLSClientConfig: rest.TLSClientConfig{CAData: trial.Certificate, CertData: trial.Certificate, KeyData: trial.Key},
 	})
 	if err != nil {
 		return nil, err
@@ -79,11 +79,11 @@ func freePorts(listening map[int]string) int {
 	}
 }
 
-// newIdentity returns a value for k0s.Trial.Identity. It allows for wrong clocks.
-func newIdentity(now time.Time) ([]byte, error) {
+// newIdentity returns the certificate and the key of a trial. It allows for wrong clocks.
+func newIdentity(now time.Time) (certificate, private []byte, err error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	template := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "kubectl-ha", Organization: []string{"system:masters"}},
@@ -91,12 +91,12 @@ func newIdentity(now time.Time) ([]byte, error) {
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
-	certificate, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	certificate, err = x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	private, err := keyutil.MarshalPrivateKeyToPEM(key)
-	return append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), private...), err
+	private, err = keyutil.MarshalPrivateKeyToPEM(key)
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), private, err
 }
 
 // PrintCounts prints a table with a row for each kind, and a column for each inventory.

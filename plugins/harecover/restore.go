@@ -63,6 +63,9 @@ func (o *Options) restore(ctx context.Context) error {
 	}
 	steps := restoreSteps(op, r)
 	cp.Seed.MarkRestored(file.Fingerprint, r.config) // so that no step creates a new cluster
+	if o.DryRun != "none" && len(r.replaced) > 0 {
+		cp.Seed.MarkStopped() // so that the plan shows its start
+	}
 	err = op.Repair(ctx, steps, func(ctx context.Context, confirmer *cli.Confirmer) error {
 		counts, err := r.compare(ctx, op)
 		if err != nil {

@@ -107,6 +107,7 @@ func unpackBackup(title string, cp *controlplane.ControlPlane, r *restoration) s
 // savePresent takes the backup that undoes the restore. If no etcd runs, only the data that moveAside keeps is left.
 func savePresent(title string, op *operation.Operation, r *restoration) step.Step {
 	from, _ := op.ControlPlane.BackupSource(op.Snapshot)
+	possible := from != nil && from.Running()
 	s := controlplane.SaveBackup(title, op.ControlPlane, from, controlplane.BeforeRestore)
 	save := s.Run
 	s.Run = func(ctx context.Context) error {
@@ -119,7 +120,7 @@ func savePresent(title string, op *operation.Operation, r *restoration) step.Ste
 		switch {
 		case len(r.replaced) == 0:
 			return "no data is replaced"
-		case from == nil || !from.Running():
+		case !possible:
 			return "no controller can provide one"
 		}
 		return ""

@@ -61,9 +61,10 @@ func Changed(updates []*Update) []*Update {
 // If there's an error, the result contains the other hosts.
 func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine,
 	parallel int) (*Drift, error) {
-	d := &Drift{}
+	d, version := &Drift{}, ""
 	for _, m := range cp.Controllers() {
 		if !m.New && m.CA == cp.MainCA() {
+			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
 				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags(m)...), Controller: m, Config: cp.DesiredConfig(m),
 			})
@@ -71,7 +72,7 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	}
 	for _, m := range machine.Working(workers) {
 		if !m.New {
-			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation(""), APIVersion: cp.Seed.Facts.K0sVersion})
+			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation(""), APIVersion: version})
 		}
 	}
 	var local machine.Samples

@@ -44,9 +44,11 @@ func (o *Options) restore(ctx context.Context) error {
 		return cli.Refuse("--replace-cluster=%s: %s is for the cluster %s: correct one of them", o.ReplaceCluster, o.File, name)
 	}
 	stdin := backup.TakeInput(o.FromBackup, &o.IOStreams)
-	// A broken control plane is the usual reason for a restore.
+	// A broken control plane is the usual reason for a restore. Only the restored one is worth waiting for.
+	usual := o.NotAwaited
 	o.NotAwaited = func(health.Controller) bool { return true }
 	op, err := o.Connect(ctx, commandName)
+	o.NotAwaited = usual
 	if err != nil {
 		return err
 	}

@@ -117,6 +117,12 @@ func stageBinaries(title string, s *machine.Settings, b *binaries) step.Step {
 			}
 			return nil
 		},
+		Undo: func(ctx context.Context) error {
+			for _, m := range b.changing {
+				m.DropNewBinary(ctx)
+			}
+			return step.ErrIrreversible // a controller may already use it
+		},
 	}
 }
 

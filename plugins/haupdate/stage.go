@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -54,7 +53,7 @@ func stageK0s(title string, op *operation.Operation, d *drift.Drift, release *ma
 		Run:   func(ctx context.Context) error { return stage(ctx, op, d, release) },
 		Undo: func(ctx context.Context) error {
 			return machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, u *drift.Update) error {
-				_, _ = u.Conn.Output(ctx, shell.Exec("rm", "-f", u.NewBinary()), nil) // the file only wastes space
+				u.DropNewBinary(ctx)
 				return nil
 			})
 		},

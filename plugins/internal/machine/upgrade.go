@@ -79,3 +79,8 @@ func (m *Machine) UseNewBinary(ctx context.Context) error {
 	}
 	return nil
 }
+
+// DropNewBinary deletes a binary from Stage. If that fails, the file only wastes space.
+func (m *Machine) DropNewBinary(ctx context.Context) {
+	_, _ = m.Conn.Output(ctx, shell.Exec("rm", "-f", m.NewBinary()), nil)
+}

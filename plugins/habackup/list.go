@@ -30,7 +30,7 @@ func newList(streams genericiooptions.IOStreams) *cobra.Command {
 		Short: "List the backups on the controllers",
 		Long: `List the backups on the controllers: the scheduled ones, and those from before an upgrade or a restore.
 
-kubectl ha-backup verify and kubectl ha-recover --from-backup accept their names.`,
+To verify or restore one of them, use its name instead of a file.`,
 		Example: `  # List the backups, the oldest first
   kubectl ha-backup list -f cluster.yaml`,
 		Args: cli.NoArguments,

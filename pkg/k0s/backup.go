@@ -43,7 +43,10 @@ func backupNeeds() []string {
 }
 
 // maxBackupText limits the size of the files that ReadBackup returns. Real ones have a few kilobytes.
-const maxBackupText = 8 << 20
+const maxBackupText = 1 << 20
+
+// maxDescription limits the size of the description, which contains several files.
+const maxDescription = 8 << 20
 
 // ReadBackup reads a backup to its end and checks it: the archive's checksum, the checksum of the etcd snapshot, and
 // that the CA keys and k0s.yaml are in it.
@@ -129,7 +132,7 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 		b.Snapshot, err = etcd.ReadSnapshot(content)
 		return err
 	case backupConfig, backupCA, backupDescription:
-		if header.Size > maxBackupText {
+		if header.Size > maxDescription || name != backupDescription && header.Size > maxBackupText {
 			return fmt.Errorf("it's too large (%d bytes)", header.Size)
 		}
 		text, err := io.ReadAll(content)

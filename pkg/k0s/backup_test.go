@@ -49,7 +49,7 @@ func TestReadBackupFindsDamage(t *testing.T) {
 			"it's incomplete, because these files are missing: pki/ca.key, pki/etcd/ca.key",
 		},
 		"without k0s.yaml": {changed(func(f map[string]string) { delete(f, "k0s.yaml") }), "it's incomplete, because these files are missing: k0s.yaml"},
-		"huge k0s.yaml":    {changed(func(f map[string]string) { f["k0s.yaml"] = strings.Repeat("#", maxBackupText+1) }), "k0s.yaml: it's too large (8388609 bytes)"},
+		"huge k0s.yaml":    {changed(func(f map[string]string) { f["k0s.yaml"] = strings.Repeat("#", maxBackupText+1) }), "k0s.yaml: it's too large (1048577 bytes)"},
 	} {
 		if _, err := ReadBackup(bytes.NewReader(c.archive)); err == nil || err.Error() != "reading the backup: "+c.want {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)

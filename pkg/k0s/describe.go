@@ -56,11 +56,11 @@ func (n *Instance) describe(ctx context.Context, cluster string) ([]byte, error)
 	return start.Bytes(), err
 }
 
-// limitedWriter fails after maxBackupText bytes.
+// limitedWriter fails after maxDescription bytes.
 type limitedWriter struct{ to *bytes.Buffer }
 
 func (w limitedWriter) Write(p []byte) (int, error) {
-	if w.to.Len()+len(p) > maxBackupText {
+	if w.to.Len()+len(p) > maxDescription {
 		return 0, errors.New("they're too large")
 	}
 	return w.to.Write(p)

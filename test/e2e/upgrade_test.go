@@ -102,7 +102,7 @@ func (s *site) serve(path string) string {
 	return "http://" + listener.Addr().String() + "/k0s"
 }
 
-// apply applies the Plan from docs/how-to/upgrade.md.
+// apply applies an autopilot Plan.
 func (s *site) apply(version, url string) {
 	s.t.Helper()
 	nodes := make([]any, len(guide))

@@ -87,7 +87,7 @@ func placements(f *config.UploadFile) ([]placement, error) {
 		if err != nil {
 			return nil, fmt.Errorf("file %q: %w", f.Name, err)
 		}
-		list = append(list, placement{name, destination(f, match), info.Mode().Perm()})
+		list = append(list, placement{name, destination(f, match), defaultMode(info.Mode())})
 	}
 	switch {
 	case len(list) == 0:
@@ -97,6 +97,15 @@ func placements(f *config.UploadFile) ([]placement, error) {
 			len(list))
 	}
 	return list, nil
+}
+
+// defaultMode returns the mode that a local file gets on a host if its entry has no perm. Windows has no modes, and
+// reports that everyone can write a file, also under WSL. Only the owner can write such a file on the host.
+func defaultMode(local fs.FileMode) fs.FileMode {
+	if local&0o002 != 0 {
+		return local.Perm() &^ 0o022
+	}
+	return local.Perm()
 }
 
 // destination returns a file's path on the host: dst, or the relative path below dstDir.

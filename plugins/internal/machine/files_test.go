@@ -61,3 +61,30 @@ func TestDestinations(t *testing.T) {
 		})
 	}
 }
+
+func TestFilesDontBecomeWritableForEveryone(t *testing.T) {
+	file := filepath.Join(tree(t, "a"), "a")
+	for name, c := range map[string]struct {
+		local os.FileMode
+		perm  string
+		want  os.FileMode
+	}{
+		"Windows":            {0o666, "", 0o644},
+		"Windows' disk, WSL": {0o777, "", 0o755},
+		"private":            {0o600, "", 0o600},
+		"shared with group":  {0o660, "", 0o660},
+		"perm asks for it":   {0o666, "0666", 0o666},
+	} {
+		if err := os.Chmod(file, c.local); err != nil {
+			t.Fatal(err)
+		}
+		entry := &config.UploadFile{Source: file, DstDir: "/d", Perm: c.perm}
+		list, err := placements(entry)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := modeOf(entry, list[0].mode); got != c.want {
+			t.Errorf("%s: got %o, want %o", name, got, c.want)
+		}
+	}
+}

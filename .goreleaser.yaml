@@ -5,30 +5,25 @@ dist: dist
 
 before:
   hooks:
-    - make image IMAGE=ghcr.io/kubectl-ha/ha-syncer:{{ .Tag }}
+    - make syncer-files TAG={{ .Tag }} # first, because the plugins contain their checksums
 
 snapshot:
   version_template: "{{ .Version }}-snapshot"
 
 builds:
-  - &build
-    id: kubectl-ha
+  - id: kubectl-ha
     main: ./cmd/kubectl-ha
     binary: kubectl-ha
     env: [CGO_ENABLED=0]
     goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
     flags: [-trimpath, -buildvcs=true] # --version prints the version that the go command stores
-    ldflags: [-s -w]
+    ldflags:
+      - -s -w
+      - -X github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall.release={{ mustReadFile "bin/syncer-files" }}
     mod_timestamp: "{{ .CommitTimestamp }}"
-  - <<: *build
-    id: ha-lb-helper
-    main: ./cmd/ha-lb-helper
-    binary: ha-lb-helper
-    goos: [linux] # it runs on the load balancers
 
-# One archive per platform with all plugins, which all krew manifests use (krew/*.yaml). The syncer's helper is a separate file
-# with the name that `kubectl ha-init` expects.
+# One archive per platform with all plugins, which all krew manifests use (krew/*.yaml).
 archives:
   - id: kubectl-ha
     ids: [kubectl-ha]
@@ -41,18 +36,15 @@ archives:
     files:
       - {src: LICENSE, info: &root {owner: root, group: root, mtime: "{{ .CommitDate }}"}}
       - {src: completion/kubectl_complete-*, dst: ., strip_parent: true, info: *root}
-  - id: ha-lb-helper
-    ids: [ha-lb-helper]
-    name_template: ha-lb-helper-{{ .Arch }}
-    formats: [binary]
 
 checksum:
   name_template: checksums.txt
   algorithm: sha256
-  extra_files: &image
+  extra_files: &syncer
     - glob: bin/ha-syncer.tar
+    - glob: bin/ha-lb-helper-*
 
-# The modules that each executable contains. The syncer's executables are only in its image, so they aren't artifacts here, and
+# The modules that each executable contains. The hook builds the syncer and its helper, so they aren't artifacts here, and
 # need their paths. The command runs in dist.
 sboms:
   - &sbom
@@ -70,6 +62,16 @@ sboms:
     artifacts: any
     documents: [ha-syncer_linux_arm64.cdx.json]
     env: [artifact=../bin/image/ha-syncer-arm64]
+  - <<: *sbom
+    id: ha-lb-helper-amd64
+    artifacts: any
+    documents: [ha-lb-helper_linux_amd64.cdx.json]
+    env: [artifact=../bin/ha-lb-helper-amd64]
+  - <<: *sbom
+    id: ha-lb-helper-arm64
+    artifacts: any
+    documents: [ha-lb-helper_linux_arm64.cdx.json]
+    env: [artifact=../bin/ha-lb-helper-arm64]
 
 # The release workflow signs the checksums with its own identity, so there's no key to lose.
 signs:
@@ -82,6 +84,8 @@ changelog:
   disable: true # we write CHANGELOG.md by hand
 
 release:
-  extra_files: *image
+  extra_files: *syncer
   github: {owner: kubectl-ha, name: kubectl-ha}
-  prerelease: auto # krew-release-bot ignores pre-releases
+  prerelease: auto
+  draft: true # the workflow publishes it after it has pushed the image
+  replace_existing_draft: true # so that a workflow that has failed can run again

@@ -4,11 +4,17 @@ GO        ?= go
 BIN       := bin
 E2E_FLAGS ?= -skip '$(TORTURE)|TestIncidents'
 E2E_PACKAGES ?= ./test/lab/... ./test/e2e
-IMAGE     ?= kubectl-ha/ha-syncer:latest
+TAG       ?= dev
+IMAGE     ?= ghcr.io/kubectl-ha/ha-syncer:$(TAG)
+RELEASE_URL ?= https://github.com/kubectl-ha/kubectl-ha/releases/download/$(TAG)
+# The hosts' architectures, for the syncer's image and helper.
 ARCHS     ?= amd64 arm64
 LAB       := $(GO) run ./test/lab/labctl
 PREFIX    ?= /usr/local
 LINT      := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+ACTIONLINT := $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+# v2.15.0 and v2.15.1 change checksums.txt after signing it.
+GORELEASER := $(GO) run github.com/goreleaser/goreleaser/v2@v2.16.0
 # All targets use the flags of a release, so they share Go's build cache. Only the race detector needs its own build. `make lint`
 # runs go vet, so the tests don't.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off)
@@ -21,20 +27,35 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## Build the plugins, the syncer and its helper into bin/
+build: helpers ## Build the plugins, the syncer and its helper into bin/
 	$(GO) build -ldflags '-s -w' -o $(BIN)/ ./cmd/kubectl-ha
 	for plugin in $(PLUGINS); do ln -sf kubectl-ha $(BIN)/kubectl-$$plugin || exit 1; done
-	GOOS=linux $(GO) build -ldflags '-s -w' -o $(BIN)/ ./cmd/ha-syncer ./cmd/ha-lb-helper
+	GOOS=linux $(GO) build -ldflags '-s -w' -o $(BIN)/ ./cmd/ha-syncer
+
+.PHONY: helpers
+helpers:
+	for arch in $(ARCHS); do GOOS=linux GOARCH=$$arch $(GO) build -ldflags '-s -w' \
+		-o $(BIN)/ha-lb-helper-$$arch ./cmd/ha-lb-helper || exit 1; done
 
 .PHONY: install
 install: build ## Install the plugins, their completion scripts and the syncer's helper in PREFIX/bin (default: /usr/local/bin)
 	install -d $(DESTDIR)$(PREFIX)/bin
-	install -m 755 $(BIN)/kubectl-ha $(BIN)/ha-lb-helper completion/kubectl_complete-* $(DESTDIR)$(PREFIX)/bin
+	install -m 755 $(BIN)/kubectl-ha $(ARCHS:%=$(BIN)/ha-lb-helper-%) completion/kubectl_complete-* $(DESTDIR)$(PREFIX)/bin
 	for plugin in $(PLUGINS); do ln -sf kubectl-ha $(DESTDIR)$(PREFIX)/bin/kubectl-$$plugin || exit 1; done
+
+.PHONY: release
+release: ## Run goreleaser like the release workflow (RELEASE_FLAGS='--snapshot --skip=sign' publishes nothing)
+	$(GORELEASER) release --clean $(RELEASE_FLAGS)
 
 .PHONY: release-snapshot
 release-snapshot: ## Build a release for all platforms and a krew index in dist/, without publishing them
 	$(GO) run ./test/krew/snapshot -out dist
+
+# The syncer's files in a release, and the list of their URLs and checksums that .goreleaser.yaml links into the plugins.
+.PHONY: syncer-files
+syncer-files: image helpers
+	cd $(BIN) && sha256sum ha-syncer.tar $(ARCHS:%=ha-lb-helper-%) >syncer-files.sha256
+	awk '{ print "$(RELEASE_URL)/" $$2 "#" $$1 }' $(BIN)/syncer-files.sha256 | paste -s -d , - >$(BIN)/syncer-files
 
 .PHONY: image
 image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
@@ -54,7 +75,7 @@ TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSync
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
-	@E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)|$(CORE_INCIDENTS)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
+	@ARCHS=$$($(GO) env GOARCH) E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)|$(CORE_INCIDENTS)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
 
 .PHONY: unit
 unit: ## Run the unit tests with the race detector
@@ -65,8 +86,8 @@ haproxy: ## Test pkg/haproxy and the syncer's helper with a real HAProxy
 	./test/haproxy.sh
 
 .PHONY: krew
-krew: ## Test installing the plugins with krew (KREW_ARCHIVES=dist uses the archives from release-snapshot)
-	KREW_ARCHIVES=$(abspath $(KREW_ARCHIVES)) $(GO) test -tags krew -count=1 -v ./test/krew/
+krew: ## Test installing the plugins with krew (KREW_ARCHIVES=dist uses the files of a snapshot)
+	KREW_ARCHIVES=$(abspath $(KREW_ARCHIVES)) $(GO) test -tags krew -count=1 -timeout 1h -v ./test/krew/
 
 .PHONY: browser
 browser: ## Test the syncer's web page in headless Chromium
@@ -102,8 +123,9 @@ fuzz: ## Run each fuzz test for 30 seconds
 	./test/fuzz.sh
 
 .PHONY: lint
-lint: ## Run golangci-lint, which also checks which packages import each other
+lint: ## Run golangci-lint, which also checks which packages import each other, and actionlint
 	$(LINT) run ./...
+	$(ACTIONLINT)
 
 .PHONY: demo
 demo: build ## Create a highly available control plane in containers

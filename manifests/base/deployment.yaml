@@ -45,7 +45,7 @@ spec:
         - {key: node.kubernetes.io/unreachable, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
       containers:
         - name: ha-syncer
-          image: kubectl-ha/ha-syncer
+          image: ghcr.io/kubectl-ha/ha-syncer
           imagePullPolicy: IfNotPresent
           # If the container exits, its status says why.
           terminationMessagePolicy: FallbackToLogsOnError

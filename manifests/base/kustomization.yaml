@@ -22,5 +22,5 @@ configMapGenerator:
       - loadBalancers=
       - apiServers=
 images:
-  - name: kubectl-ha/ha-syncer
-    newTag: latest
+  - name: ghcr.io/kubectl-ha/ha-syncer
+    newTag: dev # from `make image`; the registry only has the tags of releases

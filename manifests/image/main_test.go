@@ -57,7 +57,7 @@ func TestArchiveContainsBinaryForEachArchitecture(t *testing.T) {
 		}
 		arguments = append(arguments, "linux/"+arch+"="+path)
 	}
-	if err := run(output, "kubectl-ha/ha-syncer:test", arguments); err != nil {
+	if err := run(output, "example/ha-syncer:test", arguments); err != nil {
 		t.Fatal(err)
 	}
 	archive, err := os.ReadFile(output)
@@ -69,7 +69,7 @@ func TestArchiveContainsBinaryForEachArchitecture(t *testing.T) {
 	if err := json.Unmarshal(files["index.json"], &top); err != nil || len(top.Manifests) != 1 {
 		t.Fatalf("%+v, %v", top, err)
 	}
-	if name := top.Manifests[0].Annotations["io.containerd.image.name"]; name != "docker.io/kubectl-ha/ha-syncer:test" {
+	if name := top.Manifests[0].Annotations["io.containerd.image.name"]; name != "docker.io/example/ha-syncer:test" {
 		t.Errorf("the image is called %q", name)
 	}
 	read(t, files, top.Manifests[0], &image)
@@ -106,7 +106,7 @@ func TestArchiveContainsBinaryForEachArchitecture(t *testing.T) {
 
 func TestWithRegistry(t *testing.T) {
 	for name, want := range map[string]string{
-		"kubectl-ha/ha-syncer:test":       "docker.io/kubectl-ha/ha-syncer:test",
+		"example/ha-syncer:test":       "docker.io/example/ha-syncer:test",
 		"ghcr.io/kubectl-ha/ha-syncer:v1": "ghcr.io/kubectl-ha/ha-syncer:v1",
 		"registry:5000/ha-syncer:v1":      "registry:5000/ha-syncer:v1",
 		"localhost/ha-syncer:v1":          "localhost/ha-syncer:v1",

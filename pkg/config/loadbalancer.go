@@ -138,7 +138,7 @@ func (s *Stats) fields(m mapping) {
 type Syncer struct {
 	Enabled bool
 	// Image is the image's name in a registry. ImageArchive is an OCI archive on the user's machine, which is copied to
-	// the hosts. Only one of them is set.
+	// the hosts. At most one of them is set. Default: the archive of the plugin's release.
 	Image        string
 	ImageArchive string
 	Helper       string // path of ha-lb-helper on the user's machine; default: the plugin finds it

@@ -7,11 +7,8 @@ import (
 )
 
 func (s *Syncer) checkImage(f fields) {
-	switch archive := f.at("imageArchive"); {
-	case s.Image != "" && s.ImageArchive != "":
-		archive.fail("conflicts with image: remove one of the two")
-	case s.Enabled && s.Image == "" && s.ImageArchive == "" && !f.lost:
-		f.fail("no syncer image specified: set spec.syncer.image or spec.syncer.imageArchive")
+	if s.Image != "" && s.ImageArchive != "" {
+		f.at("imageArchive").fail("conflicts with image: remove one of the two")
 	}
 }
 

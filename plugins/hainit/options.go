@@ -123,7 +123,8 @@ func check(ctx context.Context, op *operation.Operation,
 		func() []error { return lb.CheckPorts(ctx, op.Hosts(), false) },
 		func() []error { return k.check(cp) },
 		func() (found []error) {
-			syncer, found = syncerinstall.Check(ctx, cp, lb, op.Hosts())
+			from := syncerinstall.OwnRelease(http.DefaultClient)
+			syncer, found = syncerinstall.Check(ctx, from, cp, lb, op.Hosts())
 			return found
 		},
 		func() []error {

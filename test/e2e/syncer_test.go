@@ -39,11 +39,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/syncer"
 )
 
-// The programs that `make e2e` builds before the tests.
-const (
-	haSyncer   = "../../bin/ha-syncer"
-	haLBHelper = "../../bin/ha-lb-helper"
-)
+// haSyncer is the syncer, which `make e2e` builds before the tests.
+const haSyncer = "../../bin/ha-syncer"
 
 // helperPath is the path of the syncer's helper on the load balancer.
 const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
@@ -52,7 +49,7 @@ const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
 func (s *site) askForSyncer(more string) string {
 	s.t.Helper()
 	archive := s.path("ha-syncer.tar")
-	command := exec.Command("go", "run", "../../manifests/image", "-o", archive, "-name", "kubectl-ha/ha-syncer:e2e", "linux/"+runtime.GOARCH+"="+haSyncer)
+	command := exec.Command("go", "run", "../../manifests/image", "-o", archive, "-name", "ghcr.io/kubectl-ha/ha-syncer:e2e", "linux/"+runtime.GOARCH+"="+haSyncer)
 	if out, err := command.CombinedOutput(); err != nil {
 		s.t.Fatalf("making the image: %v\n%s", err, out)
 	}
@@ -478,7 +475,7 @@ func (s *site) checkOverlay(user string) {
 	up, err := filepath.Rel(folder, absolute(s.t, "../../manifests"))
 	s.must(err)
 	overlay := fmt.Sprintf("resources: [%[1]s/base]\ncomponents: [%[1]s/components/networkpolicy]\n"+
-		"images: [{name: kubectl-ha/ha-syncer, newTag: e2e}]\nconfigMapGenerator:\n- name: ha-syncer-config\n  namespace: %[2]s\n"+
+		"images: [{name: ghcr.io/kubectl-ha/ha-syncer, newTag: e2e}]\nconfigMapGenerator:\n- name: ha-syncer-config\n  namespace: %[2]s\n"+
 		"  behavior: merge\n  literals: [loadBalancers=%[3]s@%[4]s]\n", up, manifests.Namespace, user, s.lbAddress())
 	s.must(os.WriteFile(filepath.Join(folder, "kustomization.yaml"), []byte(overlay), 0o600))
 	deployments := s.api().Client.AppsV1().Deployments(manifests.Namespace)

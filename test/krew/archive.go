@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"text/template"
@@ -44,12 +45,8 @@ type Archive struct {
 	ID           string
 	IDs          []string // of builds; exactly one
 	NameTemplate string   `yaml:"name_template"`
-	Formats      []string // "binary" means that the program isn't packed
 	Files        []any    // path patterns, or maps with src
 }
-
-// Plain reports whether the program is released without an archive.
-func (a Archive) Plain() bool { return slices.Equal(a.Formats, []string{"binary"}) }
 
 // ReadGoreleaser reads .goreleaser.yaml from the repository's root.
 func ReadGoreleaser(root string) (Goreleaser, error) {
@@ -92,6 +89,22 @@ func (b Build) Platforms() []string {
 	return platforms
 }
 
+// MakeRelease builds the files of a release for these platforms, and their checksums.
+func (g Goreleaser) MakeRelease(ctx context.Context, root string, r Release, platforms []string) error {
+	if err := os.MkdirAll(r.Archives, 0o755); err != nil {
+		return err
+	}
+	if err := g.makeExtra(ctx, root, r); err != nil {
+		return err
+	}
+	for _, platform := range platforms {
+		if err := g.Make(ctx, root, r.Archives, platform); err != nil {
+			return err
+		}
+	}
+	return writeChecksums(r.Archives)
+}
+
 // Make builds all programs for one platform, and packs each into its archive.
 func (g Goreleaser) Make(ctx context.Context, root, folder, platform string) error {
 	programs, err := os.MkdirTemp("", "kubectl-ha-release-")
@@ -99,9 +112,6 @@ func (g Goreleaser) Make(ctx context.Context, root, folder, platform string) err
 		return err
 	}
 	defer func() { _ = os.RemoveAll(programs) }() // they're in the archives
-	if err := os.MkdirAll(folder, 0o755); err != nil {
-		return err
-	}
 	for _, a := range g.Archives {
 		build := g.Build(a)
 		if !slices.Contains(build.Platforms(), platform) {
@@ -129,8 +139,12 @@ func (b Build) run(ctx context.Context, root, folder, platform string) (program 
 	if goos == "windows" {
 		program += ".exe"
 	}
+	ldflags, err := fill(root, strings.Join(b.LDFlags, " "), nil)
+	if err != nil {
+		return "", err
+	}
 	args := append([]string{"build"}, b.Flags...)
-	command := exec.CommandContext(ctx, "go", append(args, "-ldflags", strings.Join(b.LDFlags, " "), "-o", program, b.Main)...)
+	command := exec.CommandContext(ctx, "go", append(args, "-ldflags", ldflags, "-o", program, b.Main)...)
 	command.Dir = root
 	command.Env = append(append(os.Environ(), b.Env...), "GOOS="+goos, "GOARCH="+goarch)
 	if out, err := command.CombinedOutput(); err != nil {
@@ -141,9 +155,6 @@ func (b Build) run(ctx context.Context, root, folder, platform string) (program 
 
 // pack writes a program's archive.
 func (a Archive) pack(root, program, to string) error {
-	if a.Plain() {
-		return copyFile(program, to, 0o755)
-	}
 	files := []string{program}
 	for _, file := range a.Files {
 		if entry, ok := file.(map[string]any); ok {
@@ -183,18 +194,23 @@ func committed(program string) (time.Time, error) {
 // Name returns the file name of the archive for a platform.
 func (a Archive) Name(platform string) (string, error) {
 	goos, goarch, _ := strings.Cut(platform, "/")
-	name, err := fill(a.NameTemplate, map[string]string{"Os": goos, "Arch": goarch})
+	name, err := fill("", a.NameTemplate, map[string]string{"Os": goos, "Arch": goarch})
 	switch {
-	case err != nil || a.Plain():
-		return name, err
+	case err != nil:
+		return "", err
 	case goos == "windows":
 		return name + ".zip", nil
 	}
 	return name + ".tar.gz", nil
 }
 
-func fill(text string, values map[string]string) (string, error) {
-	t, err := template.New("text").Option("missingkey=error").Parse(text)
+// fill renders one of goreleaser's templates. Its paths are relative to root.
+func fill(root, text string, values map[string]string) (string, error) {
+	functions := template.FuncMap{"mustReadFile": func(name string) (string, error) {
+		content, err := os.ReadFile(filepath.Join(root, name))
+		return strings.TrimSpace(string(content)), err
+	}}
+	t, err := template.New("text").Funcs(functions).Option("missingkey=error").Parse(text)
 	if err != nil {
 		return "", err
 	}
@@ -203,16 +219,23 @@ func fill(text string, values map[string]string) (string, error) {
 	return filled.String(), err
 }
 
-// MakeExtra runs the hooks, and copies the release's extra files to the folder.
-func (g Goreleaser) MakeExtra(ctx context.Context, root, folder, tag string) error {
+// makeExtra runs the hooks, and copies the release's extra files to its folder.
+func (g Goreleaser) makeExtra(ctx context.Context, root string, r Release) error {
+	var variables []string // of the Makefile
+	if r.URL != "" {
+		variables = append(variables, "RELEASE_URL="+r.URL)
+	}
+	if r.Partial {
+		variables = append(variables, "ARCHS="+runtime.GOARCH)
+	}
 	for _, hook := range g.Before.Hooks {
-		line, err := fill(hook, map[string]string{"Tag": tag})
+		line, err := fill(root, hook, map[string]string{"Tag": r.Tag})
 		if err != nil {
 			return err
 		}
 		words := strings.Fields(line)
 		command := exec.CommandContext(ctx, words[0], words[1:]...)
-		command.Dir = root
+		command.Dir, command.Env = root, append(os.Environ(), variables...)
 		if out, err := command.CombinedOutput(); err != nil {
 			return fmt.Errorf("running %s: %w\n%s", line, err, out)
 		}
@@ -223,7 +246,7 @@ func (g Goreleaser) MakeExtra(ctx context.Context, root, folder, tag string) err
 			return errors.Join(err, fmt.Errorf("no file matches %s", extra.Glob))
 		}
 		for _, file := range found {
-			if err := copyFile(file, filepath.Join(folder, filepath.Base(file)), 0o644); err != nil {
+			if err := copyFile(file, filepath.Join(r.Archives, filepath.Base(file))); err != nil {
 				return err
 			}
 		}
@@ -232,12 +255,12 @@ func (g Goreleaser) MakeExtra(ctx context.Context, root, folder, tag string) err
 }
 
 // copyFile copies a file. Renaming it wouldn't work across file systems.
-func copyFile(from, to string, mode os.FileMode) error {
+func copyFile(from, to string) error {
 	data, err := os.ReadFile(from)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(to, data, mode)
+	return os.WriteFile(to, data, 0o644)
 }
 
 // writeTarGz packs files without their folders, all with the same time.
@@ -299,8 +322,8 @@ func eachFile(files []string, pack func(info os.FileInfo, content io.Reader) err
 	return nil
 }
 
-// WriteChecksums writes the checksums of all files in a folder to checksums.txt.
-func WriteChecksums(folder string) error {
+// writeChecksums writes the checksums of all files in a folder to checksums.txt.
+func writeChecksums(folder string) error {
 	const to = "checksums.txt"
 	entries, err := os.ReadDir(folder)
 	if err != nil {

@@ -56,7 +56,12 @@ func (r *Release) downloadOf(m *Machine) download {
 	return d
 }
 
-// cache downloads k0s to a file with this name in the user's cache, and verifies its checksum. If the cache already has
+// Cached returns the file with this name in the user's cache. Unless it has this SHA-256, Cached downloads it first.
+func Cached(ctx context.Context, web *http.Client, url, sha256, name string) (File, error) {
+	return cache(ctx, web, download{url: url, sha256: sha256}, name)
+}
+
+// cache downloads to a file with this name in the user's cache, and verifies its checksum. If the cache already has
 // that file, it doesn't download it again. Without a checksum, it always does.
 func cache(ctx context.Context, web *http.Client, d download, name string) (File, error) {
 	folder, err := os.UserCacheDir()

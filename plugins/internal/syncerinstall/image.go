@@ -80,7 +80,7 @@ func indexOf(r io.Reader) ([]byte, error) {
 
 // imagePath returns the path of the archive on the host. k0s imports all archives in this folder.
 func imagePath(m *machine.Machine) string {
-	return path.Join(m.Entry.DataDirOrDefault(), "images", "ha-syncer.tar")
+	return path.Join(m.Entry.DataDirOrDefault(), "images", archiveName)
 }
 
 // importImage calls a function that copies the archive to the host. Then it imports the image if containerd is running.

@@ -33,26 +33,25 @@ type Installation struct {
 	lb      *loadbalancer.LoadBalancer
 	hosts   []*machine.Machine      // that may run its pods
 	helpers map[string]machine.File // ha-lb-helper, by architecture
-	archive archive                 // the syncer's image, if the file has an archive
+	archive archive                 // the syncer's image, unless it's in a registry
 }
 
 const notEnabled = "the syncer isn't enabled in the cluster file"
 
-// Check finds what the installation needs on this machine. It returns the problems that would prevent the installation.
-// The syncer's pods can run on the given hosts.
-func Check(
-	ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, hosts []*machine.Machine,
-) (*Installation, []error) {
+// Check finds what the installation needs on this machine, or downloads it from the release. It returns the problems
+// that would prevent the installation. The syncer's pods can run on the given hosts.
+func Check(ctx context.Context, from Release, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
+	hosts []*machine.Machine) (*Installation, []error) {
 	s := &Installation{cp: cp, lb: lb, hosts: hosts, helpers: map[string]machine.File{}}
 	wants := lb.Config.Syncer
 	if !wants.Enabled {
 		return s, nil
 	}
 	var problems []error
-	if wants.ImageArchive != "" {
+	if wants.Image == "" {
 		var err error
-		if s.archive, err = readArchive(wants.ImageArchive); err != nil {
-			problems = append(problems, fmt.Errorf("spec.syncer.imageArchive: %w", err))
+		if s.archive, err = from.archive(ctx, wants.ImageArchive); err != nil {
+			problems = append(problems, err)
 		}
 	}
 	servers, _ := cp.AllServers()
@@ -65,7 +64,7 @@ func Check(
 		if _, known := s.helpers[arch]; known {
 			continue
 		}
-		helper, err := findHelper(wants.Helper, arch, helperFolders())
+		helper, err := from.helper(ctx, wants.Helper, arch)
 		if err != nil {
 			problems = append(problems, h.At(err))
 		}
@@ -166,7 +165,7 @@ func (s *Installation) changes(ctx context.Context) (c *changes, err error) {
 	for _, h := range s.lb.Hosts {
 		c.lines = append(c.lines, c.access[h].lines(h.Conn.Name(), c.key.PublicKey())...)
 	}
-	if s.lb.Config.Syncer.ImageArchive != "" {
+	if s.lb.Config.Syncer.Image == "" {
 		c.hosts, err = withoutImage(ctx, s.lb.Settings, machine.Working(s.hosts), s.archive.file.SHA256)
 		if err != nil {
 			return nil, err
@@ -222,7 +221,7 @@ func (s *Installation) objects(
 ) ([]*unstructured.Unstructured, error) {
 	var known strings.Builder
 	settings := manifests.Settings{Image: s.lb.Config.Syncer.Image, Annotations: map[string]string{}}
-	if s.lb.Config.Syncer.ImageArchive != "" {
+	if s.lb.Config.Syncer.Image == "" {
 		settings.Image = s.archive.image
 		// This restarts the pods if the image changes, but not its name.
 		settings.Annotations["kubectl-ha.io/image"] = s.archive.digest

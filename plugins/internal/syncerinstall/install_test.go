@@ -283,11 +283,11 @@ func TestCheck(t *testing.T) {
 	wants.Helper, wants.ImageArchive = filepath.Join(t.TempDir(), "none"), filepath.Join(t.TempDir(), "none")
 	wants.Networks = []netip.Prefix{netip.MustParsePrefix("10.10.0.0/23")}
 	i.lb.Hosts[0].Entry.Conn.SSH.Address = "lb.example"
-	_, problems := Check(t.Context(), i.cp, i.lb, i.hosts)
+	_, problems := Check(t.Context(), Release{}, i.cp, i.lb, i.hosts)
 	machinetest.ExpectProblems(t, problems, "spec.syncer.imageArchive: open ",
 		"spec.syncer.networks: none of them contains the controller cp3 (10.10.2.2)", "spec.syncer.helper: ",
 		"set privateAddress to the IP address that the syncer connects to")
 	wants.Enabled = false
-	_, problems = Check(t.Context(), i.cp, i.lb, i.hosts)
+	_, problems = Check(t.Context(), Release{}, i.cp, i.lb, i.hosts)
 	machinetest.ExpectProblems(t, problems)
 }

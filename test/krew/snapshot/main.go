@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/test/krew"
 )
@@ -43,17 +44,8 @@ func run(release krew.Release, here bool) error {
 	if here {
 		platforms = []string{runtime.GOOS + "/" + runtime.GOARCH}
 	}
-	for _, platform := range platforms {
-		fmt.Fprintln(os.Stderr, platform)
-		if err := g.Make(ctx, ".", release.Archives, platform); err != nil {
-			return err
-		}
-	}
-	fmt.Fprintln(os.Stderr, "image")
-	if err := g.MakeExtra(ctx, ".", release.Archives, release.Tag); err != nil {
-		return err
-	}
-	if err := krew.WriteChecksums(release.Archives); err != nil {
+	fmt.Fprintln(os.Stderr, "building for", strings.Join(platforms, ", "))
+	if err := g.MakeRelease(ctx, ".", release, platforms); err != nil {
 		return err
 	}
 	return release.WriteIndex("krew", filepath.Join(release.Archives, "krew-index"))

@@ -12,8 +12,8 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5 # also caches modules and compiled packages
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version-file: go.mod}
       - run: make lint
       - name: Download k0s
@@ -21,10 +21,21 @@ jobs:
         run: go run ./test/lab/labctl k0s | grep -v stand-in # fails if only the stand-in is available
       - run: make test
         if: ${{ !cancelled() }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:
           name: logs
           path: |
             bin/test-logs
             bin/e2e-logs
+  # Builds a release for all platforms, and installs each of them with krew.
+  snapshot:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {fetch-depth: 0}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: stable} # like release.yaml
+      - run: make release RELEASE_FLAGS='--snapshot --skip=sign'
+      - run: make krew KREW_ARCHIVES=dist

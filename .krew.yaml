@@ -1,1 +1,1 @@
-krew/ha-init.yaml
+krew/ha.yaml

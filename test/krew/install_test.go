@@ -3,6 +3,7 @@
 package krew
 
 import (
+	"bytes"
 	"debug/buildinfo"
 	"fmt"
 	"net/http"
@@ -11,6 +12,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -32,13 +34,20 @@ func TestInstall(t *testing.T) {
 	user := newUser(t)
 	user.run("kubectl", "krew", "update")
 	release := Release{Tag: "v0.0.1", Archives: os.Getenv("KREW_ARCHIVES")}
-	if release.Archives == "" {
+	build := release.Archives == ""
+	if build {
 		release.Archives, release.Partial = t.TempDir(), true
+	}
+	server := httptest.NewServer(http.FileServer(http.Dir(release.Archives)))
+	t.Cleanup(server.Close)
+	fromServer := release
+	fromServer.URL = server.URL
+	if build {
 		g, err := ReadGoreleaser(root)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := g.Make(t.Context(), root, release.Archives, runtime.GOOS+"/"+runtime.GOARCH); err != nil {
+		if err := g.MakeRelease(t.Context(), root, fromServer, []string{runtime.GOOS + "/" + runtime.GOARCH}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -52,12 +61,8 @@ func TestInstall(t *testing.T) {
 			t.Errorf("%s: %v, %d bytes: keep it below %d", file, err, info.Size(), most)
 		}
 	}
-	index := t.TempDir()
-	server := httptest.NewServer(http.FileServer(http.Dir(release.Archives)))
-	t.Cleanup(server.Close)
-	fromServer := release
-	fromServer.URL = server.URL
-	if err := fromServer.WriteIndex(filepath.Join(root, "krew"), index); err != nil {
+	index := repository(t)
+	if err := fromServer.UpdateIndex(filepath.Join(root, "krew"), index); err != nil {
 		t.Fatal(err)
 	}
 
@@ -105,7 +110,7 @@ func TestInstall(t *testing.T) {
 			}
 		}
 	})
-	t.Run("custom index", func(t *testing.T) {
+	t.Run("this repository as an index", func(t *testing.T) {
 		user := user.in(t)
 		commit(t, index)
 		user.run("kubectl", "krew", "index", "add", "ha", index)
@@ -115,6 +120,22 @@ func TestInstall(t *testing.T) {
 			}
 			user.run("kubectl", "krew", "install", "ha/"+plugin)
 			user.wantsWorking(plugin, "ha/"+plugin)
+		}
+	})
+	t.Run("checksums of the syncer's files", func(t *testing.T) { // the linker ignores -X with a wrong name
+		program, err := os.ReadFile(filepath.Join(user.krew, "bin", "kubectl-ha"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		sums, err := os.ReadFile(filepath.Join(release.Archives, "checksums.txt"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"ha-syncer.tar", "ha-lb-helper-" + runtime.GOARCH} {
+			sum := regexp.MustCompile(`(?m)^(\w+)  ` + name + `$`).FindSubmatch(sums)
+			if sum == nil || !bytes.Contains(program, fmt.Appendf(nil, "/%s#%s", name, sum[1])) {
+				t.Errorf("the plugin doesn't contain the checksum of %s in:\n%s", name, sums)
+			}
 		}
 	})
 	t.Run("completion", func(t *testing.T) { // the plugins are already installed
@@ -129,13 +150,40 @@ func TestInstall(t *testing.T) {
 		if err := os.WriteFile(file, []byte(clusterFile), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if out := user.run("kubectl", "__complete", "ha-eject", "-f", file, "c"); !strings.Contains(out, "\ncp1\t10.10.0.2\n:4\n") {
-			t.Errorf("kubectl completes a controller to %q", out)
+		for _, command := range []string{"ha-eject", "ha eject"} {
+			out := user.run("kubectl", append(strings.Fields("__complete "+command), "-f", file, "c")...)
+			if !strings.Contains(out, "\ncp1\t10.10.0.2\n:4\n") {
+				t.Errorf("kubectl %s completes a controller to %q", command, out)
+			}
 		}
 		if out := user.run("kubectl", "plugin", "list"); strings.Contains(out, "_complete") {
 			t.Errorf("kubectl lists the completion scripts as plugins: %s", out)
 		}
 	})
+	t.Run("upgrade", func(t *testing.T) {
+		user := user.in(t)
+		fromServer.Tag = "v0.0.2"
+		if err := fromServer.UpdateIndex(filepath.Join(root, "krew"), index); err != nil {
+			t.Fatal(err)
+		}
+		commit(t, index)
+		user.run("kubectl", "krew", "upgrade", "ha")
+		if !isFile(filepath.Join(user.krew, "store", "ha", "v0.0.2", "kubectl-ha")) {
+			t.Error("krew hasn't installed v0.0.2")
+		}
+		if out := user.run("kubectl", "ha", "init", "--help"); !strings.Contains(out, "kubectl ha init -f") {
+			t.Errorf("kubectl ha init --help prints %q", out)
+		}
+	})
+}
+
+// repository returns a folder with the files of the last commit, as they are before the first release.
+func repository(t *testing.T) string {
+	t.Helper()
+	folder, packed := t.TempDir(), filepath.Join(t.TempDir(), "HEAD.tar")
+	output(t, "git", "-C", root, "archive", "-o", packed, "HEAD", ".", ":(exclude,glob)plugins/*.yaml")
+	output(t, "tar", "-xf", packed, "-C", folder)
+	return folder
 }
 
 const clusterFile = `apiVersion: k0sctl.k0sproject.io/v1beta1

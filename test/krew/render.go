@@ -1,6 +1,6 @@
 // Package krew builds a release on this machine, to test it before it's published, or for a custom krew index. It builds the
 // archives that .goreleaser.yaml describes. From the templates in krew/, it renders the same manifests as krew-release-bot, which
-// updates krew's official index.
+// updates krew's central index.
 package krew
 
 import (

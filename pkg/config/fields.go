@@ -127,7 +127,7 @@ func (f fields) at(name string) value {
 	return value{r: f.r, path: f.child(name), line: f.line, lost: f.lost}
 }
 
-// read reads a mapping with the fields that declare declares, and reports all others.
+// read reads a mapping with the fields that declare declares, and collects all others for reportUnknown.
 func (v value) read(declare func(mapping)) {
 	r := fieldReader{fields: fields{v, map[string]entry{}}}
 	r.lost = v.lost || v.present() && v.node.Kind != yaml.MappingNode
@@ -139,9 +139,10 @@ func (v value) read(declare func(mapping)) {
 	v.expect(form{kind: formFields, fields: r.known})
 	for _, e := range entries {
 		if !slices.Contains(r.known, e.name) {
-			e.failUnknown(r.known)
+			v.r.unknown = append(v.r.unknown, unknownField{e, r.known})
 		}
 	}
+	v.r.declared = append(v.r.declared, r.known...)
 	for _, check := range r.checks {
 		check(r.fields)
 	}
@@ -161,17 +162,38 @@ func (r *fieldReader) field(name string, read func(value), _ func() any) {
 
 func (r *fieldReader) check(check func(fields)) { r.checks = append(r.checks, check) }
 
-func (e entry) failUnknown(known []string) {
-	if name := nearest(e.name, known); name != "" {
-		e.fail("unknown field: did you mean %s?", name)
+// unknownField is an entry that its mapping doesn't declare.
+type unknownField struct {
+	entry
+	known []string // the fields that the mapping declares
+}
+
+// reportUnknown reports the unknown fields, once the whole file is read. A newer k0sctl may know those in its own
+// document, so they only get a warning, unless they look misspelled or wrongly indented.
+func (r *reader) reportUnknown(ofK0sctl []unknownField) {
+	for _, f := range ofK0sctl {
+		if nearest(f.name, f.known) != "" || slices.Contains(r.declared, f.name) {
+			f.reject()
+		} else {
+			f.warn("ignored: unknown field, which may be from a newer k0sctl")
+		}
+	}
+	for _, f := range r.unknown {
+		f.reject()
+	}
+}
+
+func (f unknownField) reject() {
+	if name := nearest(f.name, f.known); name != "" {
+		f.fail("unknown field: did you mean %s?", name)
 		return
 	}
 	const maxNames = 10
-	if len(known) > maxNames {
-		e.fail("unknown field: remove it, or check its indentation")
+	if len(f.known) > maxNames {
+		f.fail("unknown field: remove it, or check its indentation")
 		return
 	}
-	e.fail("unknown field: remove it, or use one of these: %s", strings.Join(known, ", "))
+	f.fail("unknown field: remove it, or use one of these: %s", strings.Join(f.known, ", "))
 }
 
 // fieldWriter is a mapping that's being written.

@@ -218,6 +218,8 @@ func (p *parser) documents(docs []*yaml.Node) {
 	case len(p.problems) == 0:
 		p.fail(docs[0].Line, "", "no Cluster document: add one (apiVersion: %s or %s)", APIVersionCfctl, APIVersionK0sctl)
 	}
+	ofK0sctl := p.unknown
+	p.unknown = nil
 	if len(balancers) > 0 {
 		p.onlyOne(balancers, "list all HAProxy hosts in a single document")
 		p.loadBalancer(balancers[0])
@@ -226,6 +228,7 @@ func (p *parser) documents(docs []*yaml.Node) {
 		p.onlyOne(pins, "list all architectures in a single document")
 		p.checksums(pins[0])
 	}
+	p.reportUnknown(ofK0sctl)
 }
 
 func (p *parser) onlyOne(docs []value, remedy string) {

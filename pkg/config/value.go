@@ -18,6 +18,9 @@ type reader struct {
 	warnings  Problems
 	unset     Problems // the variables that aren't set
 
+	unknown  []unknownField
+	declared []string // the names of the fields that the mappings so far can have
+
 	variables map[string]string     // the values of the variables that the file uses
 	written   map[*yaml.Node]string // the values that may be secret, as they're written in the file
 

@@ -84,7 +84,7 @@ func TestHelp(t *testing.T) {
 
 func TestInvalidCommandLines(t *testing.T) {
 	good := write(t, clusterFile)
-	brackets := write(t, strings.Replace(clusterFile, "  hosts:\n    - role", "  hosts: [{role: controller, ssh: {address: 10.10.9.9}}]\n  x:\n    - role", 1))
+	brackets := write(t, strings.Replace(clusterFile, "  hosts:\n    - role", "  hosts: [{role: controller, ssh: {address: 10.10.9.9}}]\n  host:\n    - role", 1))
 	for name, c := range map[string]struct {
 		args []string
 		code int

@@ -8,7 +8,7 @@ metadata:
   <<: text
 spec:
   hosts:
-    - &a {role: controller, ssh: {address: 10.10.0.2}, bad: 1}
+    - &a {role: controller, ssh: {address: 10.10.0.2}, port: 1}
     - <<: [*a, text]
       ssh: {address: 10.10.0.3}
     - <<: [*a, {role: worker, hostname: merged}]

@@ -3,6 +3,8 @@ package config
 import (
 	"cmp"
 	"fmt"
+	"net"
+	"strconv"
 	"strings"
 )
 
@@ -34,6 +36,22 @@ func CheckTarget(text string) error {
 		return fmt.Errorf("host %q: %w", text, err)
 	}
 	return nil
+}
+
+// CompleteTarget adds a user and a port to [USER@]HOST[:PORT] where it has none. They can be empty.
+func CompleteTarget(text, user string, port int) string {
+	target, err := parseTarget(text)
+	if err != nil {
+		return text // reading it reports the error
+	}
+	if target.Port == 0 && port != 0 {
+		text = net.JoinHostPort(target.Address, strconv.Itoa(port))
+		user, target.User = cmp.Or(target.User, user), ""
+	}
+	if target.User == "" && user != "" {
+		text = user + "@" + text
+	}
+	return text
 }
 
 // Find returns the host for [USER@]HOST[:PORT], or nil. HOST can be the connection's address, privateAddress or

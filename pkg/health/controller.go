@@ -206,7 +206,7 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	switch {
 	case !responds && c.API == nil: // an API server is only ready with its etcd, so a restart could cost the quorum
 		f = finding(EtcdDown, Unknown, c.Name, "etcd seems to work on "+theHosts+", but didn't respond").detail(f.Detail)
-		return new(f.fix(byHand("Try again. For a slow host, raise --timeout.")))
+		return new(f.fix(byHand("Try again. For a slow host, raise --request-timeout.")))
 	case d.differs(c):
 		return new(f.fix(d.restoreSettings()))
 	case damagedData.MatchString(c.LastError):

@@ -285,24 +285,29 @@ type Selection struct {
 // Command returns the command line for one of our commands, such as "ha-eject".
 func (s Selection) Command(name string, args ...string) []string {
 	command := append([]string{"kubectl", name}, args...)
-	needsFile := name == "ha-init" || name == "ha-update" || name == "ha-recover"
+	needsFile := slices.Contains([]string{"ha-init", "ha-update", "ha-recover", "ha-reset"}, name)
 	if s.File != "" || needsFile {
 		command = append(command, "-f", cmp.Or(s.File, "FILE"))
 	}
-	if !needsFile {
-		command = append(command, s.Flags...)
-	}
 	for flag := range slices.Chunk(s.Flags, 2) {
-		if name == "ha-update" && flag[0] == "--kubeconfig" { // it renews the certificate in that file
+		if !needsFile || flag[0] == "--kubeconfig" || strings.HasPrefix(flag[0], "--ssh-") {
 			command = append(command, flag...)
 		}
 	}
+	usesBalancers := name != "ha-backup" && (name != "etcd-members" || slices.Contains(args, "defrag"))
 	for _, lb := range s.Balancers {
-		if name != "etcd-members" && name != "ha-backup" {
+		if usesBalancers {
 			command = append(command, "--lb", lb)
 		}
 	}
 	return command
+}
+
+// Suggest appends the flags to the beginning of a command line, such as "kubectl ha-backup verify 'my backup'".
+func (s Selection) Suggest(command string) string {
+	words := strings.Fields(command)
+	flags := s.Command(words[1], words[2:]...)[len(words):]
+	return strings.TrimSuffix(command+" "+shell.Join(flags), " ")
 }
 
 // kubectl returns the command line for one of kubectl's own commands.

@@ -55,7 +55,8 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 
 func sshFailed(h Host) Finding {
 	return finding(SSHFailed, Unknown, h.Name, "SSH to "+theHosts+" fails").detail(h.SSH.Text).
-		fix(byHand("Check that ssh works from this machine, with the same user and key. For a slow host, raise --timeout."))
+		fix(byHand("Check that ssh works from this machine, with the same user and key. For a slow host, raise " +
+			"--request-timeout."))
 }
 
 func powerOn() Action {

@@ -13,7 +13,7 @@ func (s healthy) expireKubeconfig(left time.Duration) {
 }
 
 func TestKubeconfigs(t *testing.T) {
-	const renew = " -f cluster.yaml --kubeconfig admin"
+	const renew = " -f cluster.yaml --kubeconfig admin --ssh-user ops"
 	for name, c := range map[string]struct {
 		left        time.Duration
 		controllers ID // the finding about their own certificates

@@ -3,6 +3,7 @@ package kube
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/version"
@@ -104,6 +106,18 @@ func (c *Cluster) Ready(ctx context.Context) error {
 		return fmt.Errorf("checking the API server's /readyz: %w", err)
 	}
 	return nil
+}
+
+// IsDown reports whether an error means that the API is unreachable, or can't serve requests at the moment.
+func IsDown(err error) bool {
+	if status, responded := errors.AsType[*apierrors.StatusError](err); responded {
+		return status.Status().Code >= http.StatusInternalServerError
+	}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return false
+	}
+	_, failed := errors.AsType[*url.Error](err)
+	return failed || errors.Is(err, context.DeadlineExceeded)
 }
 
 // failedChecks returns the names of the failed checks in a response from /readyz. Their lines look like "[-]etcd

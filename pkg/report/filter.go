@@ -20,8 +20,9 @@ const (
 type Filter struct {
 	out io.Writer
 	// escape stands for the escape character in text from a Painter. It's random, so that a host can't imitate it.
-	escape string
-	hide   atomic.Pointer[func(string) string]
+	escape   string
+	hide     atomic.Pointer[func(string) string]
+	spelling Spelling
 }
 
 // NewFilter creates a Filter that writes to out.
@@ -36,7 +37,8 @@ func (f *Filter) Write(text []byte) (int, error) {
 }
 
 func (f *Filter) filter(text string) string {
-	return strings.ReplaceAll(harmless(f.withoutSecrets(text)), f.escape, "\x1b")
+	text = f.spelling.apply(f.withoutSecrets(text))
+	return strings.ReplaceAll(harmless(text), f.escape, "\x1b")
 }
 
 func (f *Filter) withoutSecrets(text string) string {
@@ -62,8 +64,16 @@ func Unfiltered(out io.Writer) io.Writer {
 	return out
 }
 
-// Message is like Printable, but also hides the secrets of the stream that the text is for.
+// Message is like Data, but also translates commands into the stream's Spelling.
 func Message(out io.Writer, text string) string {
+	if f, ok := out.(*Filter); ok {
+		text = f.spelling.apply(f.withoutSecrets(text))
+	}
+	return Printable(text)
+}
+
+// Data is like Printable, but also hides the secrets of the stream that the text is for.
+func Data(out io.Writer, text string) string {
 	if f, ok := out.(*Filter); ok {
 		text = f.withoutSecrets(text)
 	}

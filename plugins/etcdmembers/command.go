@@ -46,16 +46,15 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		}),
 	}
 	flags := command.Flags()
-	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, wide, json, yaml or name")
-	flags.BoolVarP(&o.Watch, "watch", "w", false, "refresh until interrupted")
-	flags.DurationVar(&o.Interval, "interval", o.Interval, "time between refreshes with --watch")
+	cli.AddOutput(command, &o.Output, outputs())
+	cli.AddWatch(flags, &o.Watch, &o.Interval)
 	flags.BoolVar(&o.SSH, "ssh", o.SSH, "connect to the members over SSH; if false, show the EtcdMember objects instead")
 	shared := command.PersistentFlags()
 	o.AddClusterFlags(shared)
 	o.AddDiscovery(shared)
-	shared.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for each member")
 
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	command.AddCommand(completion.Member(newRemove(o)), completion.Member(newPromote(o)),
 		completion.Member(newMoveLeader(o)))
 	command.AddCommand(newSnapshot(o), newDefrag(o), newAlarms(o))
@@ -92,7 +91,6 @@ func arguments(least, most int, fix string) cobra.PositionalArgs {
 
 // addChangeFlags adds the flags that all commands have that change something.
 func (o *Options) addChangeFlags(command *cobra.Command) *cobra.Command {
-	cli.AddDryRun(command.Flags(), &o.DryRun)
-	command.Flags().BoolVarP(&o.Yes, "yes", "y", false, "skip confirmation prompts, except for unknown host keys")
+	o.AddChangeFlags(command.Flags())
 	return command
 }

@@ -26,7 +26,7 @@ func TestHelp(t *testing.T) {
 		if err := command.Execute(); err != nil {
 			t.Fatal(err)
 		}
-		text, _, _ := strings.Cut(out.String(), "\nGlobal Flags:")
+		text, _, _ := strings.Cut(out.String(), "\nSSH flags:")
 		all.WriteString("# " + strings.Join(append([]string{"etcd-members"}, args...), " ") + "\n" + text + "\n")
 	}
 	golden.Compare(t, "help", all.String())
@@ -40,7 +40,7 @@ func TestWrongCommandLines(t *testing.T) {
 	}{
 		"unknown command":              {[]string{"everything"}, cli.ExitUsage, `unexpected argument "everything": see --help`},
 		"unknown output format":        {[]string{"-o", "xml"}, cli.ExitUsage, "want one of table, wide, json, yaml, name"},
-		"no timeout":                   {[]string{"--timeout", "0s"}, cli.ExitUsage, "--timeout=0s: must be greater than 0"},
+		"no timeout":                   {[]string{"--request-timeout", "0s"}, cli.ExitUsage, "--request-timeout=0s: must be greater than 0"},
 		"no interval":                  {[]string{"--interval", "-1s"}, cli.ExitUsage, "--interval=-1s: want a positive duration"},
 		"invalid port":                 {[]string{"--ssh-port", "99999"}, cli.ExitUsage, "--ssh-port=99999: want a port number"},
 		"file without SSH":             {[]string{"--ssh=false", "-f", "x"}, cli.ExitUsage, "-f and --ssh=false can't be combined"},

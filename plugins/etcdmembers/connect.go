@@ -42,24 +42,22 @@ func (c clusterState) complete() bool {
 func (o *Options) connector() func(context.Context) (*connection, error) {
 	reporter := o.Reporter(report.ModePlain)
 	connector := o.Connector(reporter)
-	connector.Timeout = o.Timeout
-	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}
+	settings := o.NewSettings(reporter)
 	connect := machine.ConnectBy(connector)
 	return func(ctx context.Context) (*connection, error) {
-		conn := &connection{timeout: o.Timeout, selection: o.Selection()}
+		conn := &connection{timeout: o.RequestTimeout, selection: o.Selection()}
 		if !o.SSH {
 			conn.cp = controlplane.New(settings, &config.File{Cluster: &config.Cluster{}}, controlplane.ConnectThrough(connect))
 			var err error
 			conn.chosen = true
 			conn.api, err = o.Discovery.API()
-			return conn, cmp.Or(err, o.Discovery.CheckExpiry())
+			return conn, cmp.Or(err, o.CheckExpiry())
 		}
 		if err := o.findControllers(ctx); err != nil {
 			return nil, err
 		}
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
-		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(connect.WithTimeout(o.Timeout)))
-		conn.cp.Patience = o.Timeout
+		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(connect.WithTimeout(o.RequestTimeout)))
 		conn.cp.Inspect(ctx)
 		if err := conn.cp.CheckCluster(); err != nil {
 			conn.close()
@@ -71,7 +69,7 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 
 // findControllers finds the controllers through the API if there's no cluster file.
 func (o *Options) findControllers(ctx context.Context) error {
-	ctx, cancel := withTimeout(ctx, o.Timeout)
+	ctx, cancel := withTimeout(ctx, o.RequestTimeout)
 	defer cancel()
 	if err := o.Discover(ctx); err != nil || o.File != "" {
 		return err

@@ -13,7 +13,7 @@ import (
 )
 
 func newDefrag(o *Options) *cobra.Command {
-	return o.addChangeFlags(&cobra.Command{
+	command := o.addChangeFlags(&cobra.Command{
 		Use:   "defrag",
 		Short: "Free unused space in the databases of all members",
 		Long: `Free unused space in the databases of all members, one after another and the leader last.
@@ -28,6 +28,9 @@ the others. For that, it drains the controller in the load balancer, and restart
 		Args: arguments(0, 0, "this command defragments all members"),
 		RunE: o.run(func(command *cobra.Command, _ []string) error { return o.defrag(command.Context()) }),
 	})
+	o.AddBalancers(command.Flags())
+	o.AddTimeout(command.Flags())
+	return command
 }
 
 func (o *Options) defrag(ctx context.Context) error {

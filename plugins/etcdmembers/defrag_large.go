@@ -31,7 +31,7 @@ func blocksClients(s etcd.State) bool {
 func (o *Options) defragOutOfService(ctx context.Context, c clusterState) (done bool, err error) {
 	const command = "kubectl etcd-members defrag"
 	whole := o.Options
-	whole.ControllersOnly, whole.ConnectTimeout, whole.Timeout = false, o.Timeout, operation.DefaultTimeout
+	whole.ControllersOnly = false
 	if err = whole.Discover(ctx); err == nil {
 		err = whole.Complete()
 	}

@@ -4,12 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -26,7 +25,7 @@ type Options struct {
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
 	o := &Options{Options: operation.NewOptions(streams), SSH: true, Output: "table", Interval: 2 * time.Second}
-	o.ControllersOnly, o.Timeout = true, 5*time.Second
+	o.ControllersOnly = true
 	return o
 }
 
@@ -34,10 +33,7 @@ func outputs() []string { return []string{"table", "wide", "json", "yaml", "name
 
 // Validate checks the values of the flags.
 func (o *Options) Validate() error {
-	errs := []error{o.Options.Validate()}
-	if !slices.Contains(outputs(), o.Output) {
-		errs = append(errs, fmt.Errorf("--output=%s: want one of %s", o.Output, strings.Join(outputs(), ", ")))
-	}
+	errs := []error{o.Options.Validate(), cli.CheckOutput(o.Output, outputs())}
 	if o.Interval <= 0 {
 		errs = append(errs, fmt.Errorf("--interval=%s: want a positive duration", o.Interval))
 	}
@@ -50,6 +46,7 @@ func (o *Options) Validate() error {
 
 // Complete reads the cluster file, if there is one.
 func (o *Options) Complete() error {
+	o.ConnectTimeout = o.RequestTimeout
 	o.connect = o.connector()
 	if o.File == "" {
 		return nil

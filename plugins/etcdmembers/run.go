@@ -111,7 +111,7 @@ func (o *Options) watch(ctx context.Context) error {
 			if latest.connection == nil {
 				continue
 			}
-			polling, cancel := withTimeout(ctx, min(o.Timeout, o.Interval))
+			polling, cancel := withTimeout(ctx, min(o.RequestTimeout, o.Interval))
 			latest = latest.connection.refresh(polling)
 			cancel()
 		}

@@ -17,13 +17,14 @@ The backup has k0s's own format, so "k0s restore" can read it. It contains etcd'
 k0s.yaml names, and the cluster's keys. Whoever can read it controls the cluster, so only you can read the file.
 To encrypt it, write it to standard output.
 
-The backup comes from the most up-to-date controller that's reachable. With -f, this also works if etcd has lost its quorum.`
+The backup comes from the most up-to-date controller that's reachable. With -f, this also works if etcd has lost its
+quorum. Without -f, the command finds the controllers through your kubeconfig.`
 
 const example = `  # Back up the control plane to a file in the current directory
   kubectl ha-backup -f cluster.yaml
 
   # Encrypt the backup with age
-  kubectl ha-backup -f cluster.yaml -o - | age -r age1... >prod.age
+  kubectl ha-backup -f cluster.yaml --output-file - | age -r age1... >prod.age
 
   # Prove that a backup works
   kubectl ha-backup verify prod.tar.gz -f cluster.yaml
@@ -35,7 +36,7 @@ const example = `  # Back up the control plane to a file in the current director
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:               "kubectl-ha_backup [-f FILE] [-o BACKUP]",
+		Use:               "kubectl-ha_backup [-f FILE] [--output-file BACKUP]",
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
 		Short:             "Back up the control plane",
 		Long:              long,
@@ -46,6 +47,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		RunE:              func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	command.AddCommand(newVerify(streams), newList(streams), newSchedule(streams), newUnschedule(streams))
 	return command

@@ -52,7 +52,8 @@ func TestInvalidCommandLines(t *testing.T) {
 		"--keep=0: must be at least 1":      {"schedule", "--keep", "0"},
 		"put the command in single quotes":  {"schedule", "--copy-command", "scp  nas:"},
 		"specify one backup":                {"verify"},
-		"--output=yaml: must be json":       {"list", "-o", "yaml"},
+		"--output=yaml: want one of table":  {"list", "-o", "yaml"},
+		"unknown shorthand flag: 'o'":       {"-o", "json"},
 		"unknown flag: --lb":                {"--lb", "10.10.4.10"},
 	} {
 		if err := run(args...); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) {
@@ -68,7 +69,7 @@ func TestOverwriting(t *testing.T) {
 	if err := os.WriteFile(file, []byte(document), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := run("-f", file, "-o", file)
+	err := run("-f", file, "--output-file", file)
 	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "rerun with --yes, or choose another file") {
 		t.Errorf("got %v", err)
 	}

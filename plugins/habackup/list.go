@@ -20,8 +20,10 @@ import (
 // listOptions are the flags of `kubectl ha-backup list`.
 type listOptions struct {
 	operation.Options
-	Output string // empty for a table
+	Output string // one of listOutputs
 }
+
+func listOutputs() []string { return []string{"table", "json"} }
 
 func newList(streams genericiooptions.IOStreams) *cobra.Command {
 	o := &listOptions{Options: readOnlyOptions(streams)}
@@ -38,16 +40,13 @@ To verify or restore one of them, use its name instead of a file.`,
 	}
 	o.AddClusterFlags(command.Flags())
 	o.AddDiscovery(command.Flags())
-	command.Flags().StringVarP(&o.Output, "output", "o", "", "output format: json")
+	cli.AddOutput(command, &o.Output, listOutputs())
 	return command
 }
 
 // Validate checks the flags.
 func (o *listOptions) Validate() error {
-	if o.Output != "" && o.Output != "json" {
-		return fmt.Errorf("--output=%s: must be json", o.Output)
-	}
-	return o.Options.Validate()
+	return errors.Join(o.Options.Validate(), cli.CheckOutput(o.Output, listOutputs()))
 }
 
 // Run prints the backups. If a controller is unreachable, it prints the others, and returns an error.

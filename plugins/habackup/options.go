@@ -44,9 +44,8 @@ func readOnlyOptions(streams genericiooptions.IOStreams) operation.Options {
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDiscovery(flags)
-	flags.Lookup("timeout").Usage = "how long the backup may take"
-	flags.StringVarP(&o.OutputFile, "output-file", "o", "", "file for the backup, or - for standard output "+
-		"(default k0s-backup-CLUSTER-TIME.tar.gz in the current directory)")
+	flags.StringVar(&o.OutputFile, "output-file", "", "file for the backup, or - for standard output "+
+		"(default: k0s-backup-CLUSTER-TIME.tar.gz)")
 }
 
 // Validate checks the flags.

@@ -36,7 +36,7 @@ const scheduleExample = `  # Take a backup every 12 hours on each controller, an
 
   # Also copy each backup to another machine, encrypted with age
   kubectl ha-backup schedule -f cluster.yaml \
-    --copy-command 'age -r age1... -o copy.age "$BACKUP" && scp copy.age "backup@nas:$(basename "$BACKUP").age"'`
+    --copy-command 'age -r age1... -o copy.age "$BACKUP" && scp copy.age "nas:${BACKUP##*/}.age"'`
 
 // scheduleOptions are the flags of `kubectl ha-backup schedule`.
 type scheduleOptions struct {
@@ -51,7 +51,7 @@ type scheduleOptions struct {
 func newSchedule(streams genericiooptions.IOStreams) *cobra.Command {
 	o := &scheduleOptions{Options: operation.NewOptions(streams), Every: 12 * time.Hour, Keep: 5}
 	command := &cobra.Command{
-		Use:     "schedule [-f FILE] [--every DURATION] [--keep N] [--copy-command COMMAND]",
+		Use:     "schedule [-f FILE] [--every DURATION] [--keep N]",
 		Short:   "Back up every controller regularly",
 		Long:    scheduleLong,
 		Example: scheduleExample,

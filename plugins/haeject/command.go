@@ -27,8 +27,8 @@ is removed.
 
 If NODE is a worker, the command drains it, resets k0s on the host, and deletes the Node.
 
-Without -f, the command finds the controllers through your kubeconfig. ha-init has saved how to reach them in the
-ConfigMap kube-system/kubectl-ha. If the command is interrupted, run it again to finish.`
+Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
+in the ConfigMap kube-system/kubectl-ha. If the command is interrupted, run it again to finish.`
 
 const example = `  # Remove the controller cp3
   kubectl ha-eject cp3 -f cluster.yaml
@@ -68,6 +68,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	return completion.Controller(command)
 }

@@ -33,7 +33,7 @@ type Options struct {
 func newOptions(streams genericiooptions.IOStreams) *Options {
 	return &Options{
 		Options:        operation.NewOptions(streams),
-		removalOptions: removalOptions{DrainFlags: operation.NewDrainFlags(), EditFile: true},
+		removalOptions: removalOptions{DrainFlags: operation.NewDrainFlags()},
 		now:            time.Now,
 	}
 }
@@ -44,17 +44,15 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddK0sBinary(flags)
 	flags.StringVar(&o.ReplaceWith, "replace-with", "",
 		"host that takes NODE's place, as [USER@]HOST[:PORT]")
-	flags.Lookup("timeout").Usage = "how long to wait for each condition, such as the drain of the Node"
-	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if a single controller would remain, with "+
-		"the only copy of the data")
+	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if only one controller would remain")
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
-		"continue even if NODE is running but can't be reached over SSH; you then have to reset it yourself")
+		"continue even if NODE runs, but SSH fails; then reset it yourself")
 	flags.BoolVar(&o.AllowUnhealthy, "allow-unhealthy", false,
-		"continue even if other controllers are down, too, as long as etcd keeps its quorum")
+		"continue even if other controllers are down, if the quorum holds")
 	flags.BoolVar(&o.KeepData, "keep-data", false, "stop and disable k0s on the host, but keep its data")
-	flags.BoolVar(&o.EditFile, "edit-file", o.EditFile, "remove NODE from the cluster file, and add its replacement")
+	o.AddEditFile(flags)
 	flags.StringVar(&o.Snapshot, "snapshot", "",
-		"file for the etcd snapshot that's taken first (default etcd-CLUSTER-TIME.db in the current directory)")
+		"file for the etcd snapshot (default: etcd-CLUSTER-TIME.db)")
 	flags.BoolVar(&o.SkipSnapshot, "skip-snapshot", false, "don't take an etcd snapshot")
 	o.AddDrainFlags(flags)
 }
@@ -69,12 +67,10 @@ func (o *Options) Complete() error {
 		if err != nil {
 			return err
 		}
-		if !o.EditFile {
-			entries = entries.ReadOnly()
-		}
 		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
 	}
 	o.UseDrainOptions(&o.DrainFlags)
+	o.removalOptions.EditFile = o.Options.EditFile
 	o.NotAwaited = o.mayBeBroken
 	o.workers = o.Cluster.Cluster.Workers()
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()

@@ -264,7 +264,8 @@ func (l *removal) unknown(cp *controlplane.ControlPlane, s etcd.State) error {
 	}
 	hint := ""
 	if l.ReplacedBy != nil {
-		hint = ". To add the new host, run: kubectl ha-join " + l.ReplacedBy.Host().Conn.String()
+		join := "kubectl ha-join " + l.ReplacedBy.Host().Conn.String()
+		hint = ". To add the new host, run: " + cp.Selection.Suggest(join)
 	}
 	return fmt.Errorf("%q %w of %s (etcd members: %s): it may have been removed already%s", l.Name, errUnknown,
 		cp.File.Name, strings.Join(names, ", "), hint)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"path"
 	"slices"
 
@@ -27,7 +28,6 @@ type Options struct {
 	AdoptHAProxy    bool   // manage existing HAProxy sections without asking
 	WriteKubeconfig string // path of the kubeconfig to write; empty for none
 	MergeKubeconfig bool   // add the cluster to the user's kubeconfig instead
-	Kubeconfig      string // for MergeKubeconfig; empty for kubectl's default
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
@@ -41,16 +41,15 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.WriteKubeconfig, "write-kubeconfig", o.WriteKubeconfig,
 		"write the cluster's admin kubeconfig to this file; empty for none")
 	flags.BoolVar(&o.MergeKubeconfig, "merge-kubeconfig", false,
-		"add the cluster to ~/.kube/config instead of writing a new file")
-	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "with --merge-kubeconfig, the file to add the cluster to")
+		"add the cluster to your kubeconfig instead of writing a new file")
 }
 
 // Validate checks the flags.
 func (o *Options) Validate() error {
 	err := o.Options.Validate()
-	if o.Kubeconfig != "" && !o.MergeKubeconfig {
-		err = errors.Join(err, errors.New("--kubeconfig needs --merge-kubeconfig: to write a new file, use "+
-			"--write-kubeconfig"))
+	if _, missing := os.Stat(o.Kubeconfig); o.Kubeconfig != "" && missing != nil && !o.MergeKubeconfig {
+		err = errors.Join(err, errors.New("--kubeconfig needs --merge-kubeconfig if the file doesn't exist: to write "+
+			"a new file, use --write-kubeconfig"))
 	}
 	return err
 }

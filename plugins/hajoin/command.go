@@ -19,8 +19,8 @@ Without HOST, the command adds every controller in the cluster file that hasn't 
 hosts. A host that isn't in the file gets the settings that the other controllers have in common, and the command adds it
 to the file.
 
-Without -f, the command finds the controllers through your kubeconfig. ha-init has saved how to reach them in the
-ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags of a running controller, but no environment variables, files or hooks.
+Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
+in the ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags of a running controller, but no environment variables, files or hooks.
 
 All etcd members have to be healthy. HAProxy sends traffic to a new controller once its health checks pass. If a join
 fails, the command undoes it. If you interrupt the command, run it again with the same arguments, and it continues.`
@@ -53,6 +53,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		},
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	return completion.Hosts(command)
 }

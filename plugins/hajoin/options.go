@@ -31,6 +31,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDiscovery(flags)
 	o.AddK0sBinary(flags)
+	o.AddEditFile(flags)
 	flags.StringVar(&o.Role, "role", o.Role,
 		"role of hosts that aren't in the cluster file: controller or controller+worker (default: the role of the first "+
 			"controller)")

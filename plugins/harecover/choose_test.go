@@ -8,6 +8,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -131,7 +132,7 @@ func TestSurvivorWhileEtcdHasAQuorum(t *testing.T) {
 		quorum := map[uint64]etcd.View{1: {Status: etcd.Status{ID: 1, Leader: 1}}}
 		d, got := situation{state: etcd.State{Views: quorum}, candidates: c.candidates}, ""
 		if !d.working() {
-			i, err := d.survivor("")
+			i, err := d.survivor(health.Selection{})
 			if got = c.candidates[i].name; err != nil {
 				got = err.Error()
 			}

@@ -39,7 +39,8 @@ const example = `  # Recover from the loss of two of three controllers
   kubectl ha-recover -f cluster.yaml --from-backup backup.tar.gz
 
   # Restore an encrypted backup in a script
-  age -d -i key.txt prod.age | kubectl ha-recover -f cluster.yaml --from-backup - --replace-cluster prod`
+  age -d -i key.txt prod.age |
+    kubectl ha-recover -f cluster.yaml --from-backup - --replace-cluster prod`
 
 // SetUp checks the hosts of an operation, and runs the steps of ha-init on them.
 type SetUp func(ctx context.Context, op *operation.Operation) error
@@ -58,6 +59,7 @@ func New(streams genericiooptions.IOStreams, setUp SetUp) *cobra.Command {
 		RunE:          func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	return command
 }

@@ -71,7 +71,7 @@ func (o *Options) Run(ctx context.Context) error {
 
 // recover makes the control plane work again with one controller, and adds the other reachable ones.
 func (o *Options) recover(ctx context.Context) error {
-	o.ConnectTimeout = 5 * time.Second
+	o.ConnectTimeout = o.RequestTimeout
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers() // a recovery doesn't work on workers
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
@@ -95,7 +95,7 @@ func (o *Options) recover(ctx context.Context) error {
 		op.ReleaseLeftoverLease(ctx)
 		return nil
 	}
-	r, err := d.plan(op.ControlPlane, o.WithClusterFlags(""), o.now())
+	r, err := d.plan(op.ControlPlane, o.now())
 	if err != nil {
 		return op.Preflight(ctx, []error{err})
 	}

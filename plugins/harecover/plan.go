@@ -155,8 +155,8 @@ func (d situation) awaited(controllers []*controlplane.Controller) []*controlpla
 	})
 }
 
-// survivor returns the index of the candidate that the recovery continues with. flags select the cluster in commands.
-func (d situation) survivor(flags string) (int, error) {
+// survivor returns the index of the candidate that the recovery continues with.
+func (d situation) survivor(selection health.Selection) (int, error) {
 	if !d.state.HasQuorum() {
 		return choose(d.candidates, etcd.Voters(d.members()))
 	}
@@ -174,13 +174,13 @@ func (d situation) survivor(flags string) (int, error) {
 			health.List(rivals))
 	}
 	return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers "+
-		"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: kubectl "+
-		"ha-eject %s%s", name, name, flags)
+		"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: %s",
+		name, selection.Suggest("kubectl ha-eject "+name))
 }
 
-// plan decides how to recover the control plane. flags select the cluster in commands.
-func (d situation) plan(cp *controlplane.ControlPlane, flags string, now time.Time) (*recovery, error) {
-	i, err := d.survivor(flags)
+// plan decides how to recover the control plane.
+func (d situation) plan(cp *controlplane.ControlPlane, now time.Time) (*recovery, error) {
+	i, err := d.survivor(cp.Selection)
 	if err != nil {
 		return nil, err
 	}

@@ -109,10 +109,10 @@ func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 		}
 		d := situationOf(op.Snapshot, hosts)
 		if d.working() {
-			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run " +
-				"`kubectl ha-status`")
+			return cli.Refuse("etcd has its quorum again, so nothing was changed: to check the control plane, run "+
+				"`%s`", op.Options.WithClusterFlags("kubectl ha-status"))
 		}
-		if i, err := d.survivor(""); err != nil || i != 0 || d.candidates[0].formed() != r.formed {
+		if i, err := d.survivor(op.Settings.Selection); err != nil || i != 0 || d.candidates[0].formed() != r.formed {
 			return cli.Refuse("%w", &kube.OutdatedError{})
 		}
 		r.notes = map[*controlplane.Controller]k0s.Note{}

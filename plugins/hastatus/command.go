@@ -18,7 +18,7 @@ also works while the API is down, and compares the settings of all hosts with th
 through your kubeconfig.
 
 The exit code is 0 if everything is healthy, 1 if there are problems, and 4 if something couldn't be checked. Warnings
-don't change it.`
+don't change it. For a bug report, attach the output of -o snapshot.`
 
 const example = `  # Check the current kubeconfig's cluster
   kubectl ha-status
@@ -52,8 +52,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		},
 	}
 	cli.AddVersion(command)
-	o.addFlags(command.Flags())
-	// This only fails if the flag doesn't exist.
-	_ = command.RegisterFlagCompletionFunc("output", cobra.FixedCompletions(outputs(), cobra.ShellCompDirectiveNoFileComp))
+	cli.AddHelp(command)
+	o.addFlags(command)
 	return command
 }

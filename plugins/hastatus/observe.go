@@ -17,12 +17,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// parallel is how many hosts are checked at the same time.
-const parallel = 30
-
 // observe connects to all hosts, and returns a snapshot. If the hosts can't be found through the API, it only has what
 // the API knows.
 func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
+	o.Timeout, o.ConnectTimeout = o.RequestTimeout, o.RequestTimeout // the command only waits for responses
 	finding, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("no response within %s", o.Timeout))
 	defer cancel()
 	err := o.Discover(finding)
@@ -44,19 +42,16 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	}
 	reporter := o.Reporter(report.ModePlain)
 	connector := o.Connector(reporter)
-	connector.Timeout = o.Timeout
-	settings := &machine.Settings{Parallel: parallel, Timeout: o.Timeout, Report: reporter}
 	connect := controlplane.ConnectThrough(machine.ConnectBy(connector).WithTimeout(o.Timeout))
-	op := operation.New(&o.Options, commandName, settings, connect)
+	op := operation.New(&o.Options, commandName, o.NewSettings(reporter), connect)
 	defer op.Close()
-	op.ControlPlane.Patience = o.Timeout
 	op.Inspect(ctx)
 	op.LoadBalancer.Locate(ctx, op.ControlPlane)
 	var d *drift.Drift
 	var unknown error
 	var comparing sync.WaitGroup
 	if o.File != "" {
-		comparing.Go(func() { d, unknown = drift.Compare(ctx, op.ControlPlane, op.Workers, parallel) })
+		comparing.Go(func() { d, unknown = drift.Compare(ctx, op.ControlPlane, op.Workers, o.Parallel) })
 	}
 	s := op.Observe(ctx)
 	comparing.Wait()

@@ -4,15 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -28,28 +28,24 @@ type Options struct {
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
 	o := &Options{Options: operation.NewOptions(streams), Output: "table", Interval: 5 * time.Second}
-	o.Timeout = 5 * time.Second
+	o.Parallel = 30
 	return o
 }
 
 func outputs() []string { return []string{"table", "json", "yaml", "snapshot"} }
 
-func (o *Options) addFlags(flags *pflag.FlagSet) {
+func (o *Options) addFlags(command *cobra.Command) {
+	flags := command.Flags()
 	o.AddClusterFlags(flags)
 	o.AddDiscovery(flags)
-	flags.StringVarP(&o.Output, "output", "o", o.Output, "output format: table, json, yaml, or snapshot for a bug report")
-	flags.BoolVarP(&o.Watch, "watch", "w", false, "refresh until interrupted")
-	flags.DurationVar(&o.Interval, "interval", o.Interval, "time between checks with --watch and --wait")
+	cli.AddOutput(command, &o.Output, outputs())
+	cli.AddWatch(flags, &o.Watch, &o.Interval)
 	flags.DurationVar(&o.Wait, "wait", 0, "wait until everything is healthy, but no longer than this, such as 10m")
-	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for hosts and the API")
 }
 
 // Validate checks the flags.
 func (o *Options) Validate() error {
-	errs := []error{o.Options.Validate()}
-	if !slices.Contains(outputs(), o.Output) {
-		errs = append(errs, fmt.Errorf("--output=%s: want one of %s", o.Output, strings.Join(outputs(), ", ")))
-	}
+	errs := []error{o.Options.Validate(), cli.CheckOutput(o.Output, outputs())}
 	if o.Interval <= 0 {
 		errs = append(errs, fmt.Errorf("--interval=%s: want a positive duration", o.Interval))
 	}

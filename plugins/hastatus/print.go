@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -30,7 +31,7 @@ func (o *Options) print(out io.Writer, s *health.Snapshot, paint report.Painter)
 	case "json", "yaml":
 		return cli.PrintObject(out, o.Output, &controlPlaneStatus{
 			APIVersion: "kubectl-ha.io/v1alpha1", Kind: "ControlPlaneStatus", Healthy: verdict(d.Findings) == nil,
-			Findings: append(health.Findings{}, d.Findings...), Checks: d.Rows,
+			Findings: respelled(o.Out, d.Findings), Checks: d.Rows,
 		})
 	}
 	cli.PrintFindings(out, d.Findings, paint)
@@ -52,6 +53,23 @@ func (o *Options) print(out io.Writer, s *health.Snapshot, paint report.Painter)
 		fmt.Fprintf(out, "%-*s  %s\n", width, r.Title, color(report.Printable(r.Summary)))
 	}
 	return nil
+}
+
+// respelled returns the findings with their commands in the spelling of a stream. It's never nil.
+func respelled(out io.Writer, findings health.Findings) health.Findings {
+	respell := func(actions []health.Action) []health.Action {
+		actions = slices.Clone(actions)
+		for i, a := range actions {
+			actions[i].Command = report.Command(out, a.Command)
+		}
+		return actions
+	}
+	all := health.Findings{}
+	for _, f := range findings {
+		f.Fix, f.Otherwise = respell(f.Fix), respell(f.Otherwise)
+		all = append(all, f)
+	}
+	return all
 }
 
 // verdict returns nil if everything is healthy. The error decides about the exit code.

@@ -64,6 +64,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		},
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	return command
 }

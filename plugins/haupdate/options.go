@@ -51,8 +51,6 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.DurationVar(&o.BootTimeout, "boot-timeout", health.BootTime, "how long a host may take to reboot")
 	flags.StringVar(&o.StartMaintenance, "start-maintenance", "", "take this host out of service instead")
 	flags.StringVar(&o.EndMaintenance, "end-maintenance", "", "put this host back in service instead")
-	flags.StringArrayVar(&o.Kubeconfigs, "kubeconfig", nil,
-		"also renew the cluster's admin certificate in this file, besides ./kubeconfig and your default kubeconfig")
 }
 
 // Validate checks the flags.

@@ -238,7 +238,7 @@ func workerServers(_ context.Context, op *operation.Operation, drain operation.D
 		list = append(list, s)
 		n := m.OwnNode(op.Snapshot.Objects.Nodes)
 		if n == nil {
-			s.addProblem(errors.New("it has no Node: to add it, run `kubectl ha-init -f FILE`"))
+			s.addProblem(fmt.Errorf("it has no Node: to add it, run `%s`", op.Options.WithClusterFlags("kubectl ha-init")))
 			continue
 		}
 		s.name = n.Name

@@ -44,7 +44,7 @@ func TestAttacksFromObjects(t *testing.T) {
 	}
 	status := func(s *site) result {
 		r := s.run(s.t.Context(), haStatus, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath(),
-			"--timeout=30s")
+			"--request-timeout=30s")
 		s.t.Logf("ha-status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
 		return r
 	}

@@ -40,9 +40,9 @@ func TestBackup(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	s.backup(0, "-o", "backup.tar.gz")
+	s.backup(0, "--output-file", "backup.tar.gz")
 	s.checkBackup(s.path("backup.tar.gz"))
-	r := s.run(t.Context(), haBackup, "--kubeconfig", s.path("kubeconfig"), "-o", "-")
+	r := s.run(t.Context(), haBackup, "--kubeconfig", s.path("kubeconfig"), "--output-file", "-")
 	if _, err := k0s.ReadBackup(strings.NewReader(r.stdout)); err != nil || r.code != 0 {
 		t.Errorf("standard output, without a cluster file: exit code %d, %v\n%s", r.code, err, r.stderr)
 	}
@@ -77,7 +77,7 @@ func TestBackup(t *testing.T) {
 
 	s.backup(0, "unschedule")
 	s.sh(second, "k0s stop")
-	s.backup(0, "-o", "without-quorum.tar.gz")
+	s.backup(0, "--output-file", "without-quorum.tar.gz")
 	s.checkBackup(s.path("without-quorum.tar.gz"))
 }
 

@@ -58,7 +58,7 @@ func TestBenchRecoverInPlace(t *testing.T) {
 	s := newSite(t, "guide", "worker-1")
 	s.write(clusterFile{members: append(controller(guide...), worker("worker-1")...)})
 	s.mustInit()
-	s.backup(0, "-o", "small.tar.gz")
+	s.backup(0, "--output-file", "small.tar.gz")
 	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
 	s.must(err)
 	load, err := apiload.Start(t.Context(), apiload.Defaults(config))
@@ -77,7 +77,7 @@ func TestBenchRecoverInPlace(t *testing.T) {
 		s.must(err)
 	}
 	for _, r := range []result{
-		s.backup(0, "-o", "large.tar.gz"), s.backup(0, "verify", "large.tar.gz"), s.restoreFromPipe("large.tar.gz"),
+		s.backup(0, "--output-file", "large.tar.gz"), s.backup(0, "verify", "large.tar.gz"), s.restoreFromPipe("large.tar.gz"),
 	} {
 		t.Logf("%s, in %d MB of memory", r.took, r.maxRSS>>20)
 		if r.maxRSS > 150<<20 {

@@ -21,7 +21,7 @@ func byHand(repair func(*round, command)) func(*round, command) []result {
 		time.Sleep(3 * time.Second) // the administrator logs in
 		repair(r, c)
 		later := []command{
-			{plugin: haBackup, args: []string{"-o", "later.tar.gz", "--yes", "--timeout=30s"}},
+			{plugin: haBackup, args: []string{"--output-file", "later.tar.gz", "--yes", "--timeout=30s"}},
 			{plugin: haRecover, args: []string{"--yes"}},
 			{plugin: haUpdate, args: []string{"--yes"}},
 		}

@@ -102,7 +102,7 @@ var operations = []operation{
 
 const fromBackup = "--from-backup=backup.tar.gz"
 
-var backingUp = command{plugin: haBackup, args: []string{"-o", "backup.tar.gz", "--yes"}, takes: 6 * time.Second}
+var backingUp = command{plugin: haBackup, args: []string{"--output-file", "backup.tar.gz", "--yes"}, takes: 6 * time.Second}
 
 func always(c command) func(*round) command { return func(*round) command { return c } }
 

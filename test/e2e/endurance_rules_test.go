@@ -145,7 +145,7 @@ func (r *round) withinRecoveryTime(condition func(context.Context) error) error 
 // awaitStatus waits until ha-status reports no problem. If a host is broken, it has to report problems, and only about that host.
 func (r *round) awaitStatus(broken *lab.Host) error {
 	return r.withinRecoveryTime(func(ctx context.Context) error {
-		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--timeout=10s")
+		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--request-timeout=10s")
 		var status struct{ Findings health.Findings }
 		if err := json.Unmarshal([]byte(run.stdout), &status); err != nil {
 			return fmt.Errorf("%w: %s", err, run.stderr)

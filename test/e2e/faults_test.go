@@ -154,7 +154,7 @@ func (s *site) faultsRefused() {
 	})
 	ejectSays(learner)
 	joinSays(learner, "kubectl etcd-members remove "+id)
-	s.etcdMembers(0, "remove", id, "-y", "--timeout", patiently)
+	s.etcdMembers(0, "remove", id, "-y", "--request-timeout", patiently)
 	s.eventually("all members are healthy", s.membersAreWell)
 	if after := s.fingerprint(); after != before {
 		s.t.Errorf("something was changed: before\n%s\nafter\n%s", before, after)
@@ -203,7 +203,7 @@ func (s *site) ejectWhileAnotherDies() {
 			s.t.Errorf("exit code %d, want 3 or 4", r.code)
 		}
 		s.says(r, "refused to remove "+leaver+" (", dying+" (", "is unreachable")
-		list := s.etcdList(1, "--timeout", patiently)
+		list := s.etcdList(1, "--request-timeout", patiently)
 		if list.Quorum.Voters != 5 || list.Quorum.MayFail < 0 {
 			s.t.Errorf("quorum: %+v", list.Quorum)
 		}
@@ -307,7 +307,7 @@ func (s *site) ejectTheDead() {
 			s.t.Fatal(err)
 		}
 	}
-	list := s.etcdList(1, "--timeout", patiently)
+	list := s.etcdList(1, "--request-timeout", patiently)
 	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha-eject "+orphan) {
 		s.t.Errorf("the problems must say how to remove %s, but got %s", orphan, problems)
 	}

@@ -122,7 +122,7 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 	defer cancel()
 	const pause = 6 * time.Second // on a small machine, the command would otherwise slow down k0s's start
 	err := kube.Wait(ctx, pause, func(ctx context.Context) error {
-		r := s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--timeout=10s")
+		r := s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--request-timeout=10s")
 		var status struct{ Findings health.Findings }
 		if err := json.Unmarshal([]byte(r.stdout), &status); err != nil {
 			return fmt.Errorf("%w: %s", err, r.stderr)
@@ -154,7 +154,7 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 func (s *site) keepSnapshot() {
 	path := filepath.Join(filepath.Dir(haInit), "e2e-logs", s.t.Name()+".json")
 	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
-	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--timeout=10s").stdout), 0o644))
+	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--request-timeout=10s").stdout), 0o644))
 }
 
 // act runs the command of an action, on its hosts or on this machine.

@@ -304,7 +304,7 @@ func (s *site) membersFrozen() {
 	frozen, leader := list.follower(), list.leader()
 	other := guide[slices.IndexFunc(guide, func(name string) bool { return name != frozen && name != leader })]
 	s.freeze(frozen)
-	r := s.etcdMembers(1, "--timeout", briefly, "-o", "json")
+	r := s.etcdMembers(1, "--request-timeout", briefly, "-o", "json")
 	if r.took > 10*time.Second {
 		s.t.Errorf("the command took %s, although it has a timeout", r.took)
 	}
@@ -312,12 +312,12 @@ func (s *site) membersFrozen() {
 	if m := list.member(frozen); m.Status != "unreachable" || list.count("healthy") != 2 || list.Quorum.MayFail != 0 {
 		s.t.Errorf("only %s must be unreachable, but got %+v", frozen, list)
 	}
-	s.etcdMembers(3, "remove", other, "-y", "--timeout", briefly) // etcd would lose its quorum
-	s.etcdMembers(3, "remove", leader, "-y", "--timeout", briefly)
-	s.etcdMembers(4, "defrag", "-y", "--timeout", briefly) // the only problem is the unreachable host
-	s.etcdMembers(4, "move-leader", frozen, "-y", "--timeout", briefly)
-	s.etcdMembers(0, "move-leader", other, "-y", "--timeout", briefly) // this has to work in an unhealthy cluster
-	s.etcdMembers(0, "snapshot", s.path("unhealthy.db"), "--timeout", briefly)
+	s.etcdMembers(3, "remove", other, "-y", "--request-timeout", briefly) // etcd would lose its quorum
+	s.etcdMembers(3, "remove", leader, "-y", "--request-timeout", briefly)
+	s.etcdMembers(4, "defrag", "-y", "--request-timeout", briefly) // the only problem is the unreachable host
+	s.etcdMembers(4, "move-leader", frozen, "-y", "--request-timeout", briefly)
+	s.etcdMembers(0, "move-leader", other, "-y", "--request-timeout", briefly) // this has to work in an unhealthy cluster
+	s.etcdMembers(0, "snapshot", s.path("unhealthy.db"), "--request-timeout", briefly)
 }
 
 // freeze freezes a host until the subtest ends.
@@ -352,7 +352,7 @@ func (s *site) membersWatch() {
 	freezing := make(chan error, 1)
 	time.AfterFunc(3*time.Second, func() { freezing <- s.host(frozen).Freeze(context.Background()) })
 	s.thawAtEnd(frozen)
-	r := s.run(ctx, etcdMembers, "-f", s.path("cluster.yaml"), "--watch", "--interval", "1s", "--timeout", "1s")
+	r := s.run(ctx, etcdMembers, "-f", s.path("cluster.yaml"), "--watch", "--interval", "1s", "--request-timeout", "1s")
 	if err := <-freezing; err != nil {
 		s.t.Fatal(err)
 	}
@@ -434,7 +434,7 @@ func (s *site) membersUnstarted() {
 		s.t.Fatal(err)
 	}
 	id := strconv.FormatUint(added.Member.ID, 16)
-	list := s.etcdList(1, "--timeout", briefly)
+	list := s.etcdList(1, "--request-timeout", briefly)
 	m := list.member("")
 	if m.ID != id || m.Status != "unstarted" || m.Role != "learner" || !slices.Equal(m.PeerURLs, []string{nowhere}) {
 		s.t.Errorf("the list must contain the unstarted learner %s, but got %+v", id, list)
@@ -443,9 +443,9 @@ func (s *site) membersUnstarted() {
 		s.t.Errorf("the problems must say how to remove the learner, but got %s", problems)
 	}
 	for _, args := range [][]string{{"remove", guide[1], "-y"}, {"promote", id, "-y"}, {"defrag", "-y"}} {
-		s.etcdMembers(3, append(args, "--timeout", briefly)...)
+		s.etcdMembers(3, append(args, "--request-timeout", briefly)...)
 	}
-	s.etcdMembers(0, "remove", id, "-y", "--timeout", briefly)
+	s.etcdMembers(0, "remove", id, "-y", "--request-timeout", briefly)
 	s.etcdList(0)
 }
 
@@ -459,11 +459,11 @@ func (s *site) membersRemove() {
 	if err := s.host(dead).Kill(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	s.etcdMembers(1, "--timeout", briefly)
-	if r := s.etcdMembers(0, "remove", dead, "-y", "--timeout", briefly); strings.Contains(r.stderr, "ha-eject") {
+	s.etcdMembers(1, "--request-timeout", briefly)
+	if r := s.etcdMembers(0, "remove", dead, "-y", "--request-timeout", briefly); strings.Contains(r.stderr, "ha-eject") {
 		s.t.Error("the command must only suggest ha-eject for running hosts")
 	}
-	r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml"), "--timeout", briefly)
+	r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml"), "--request-timeout", briefly)
 	if !strings.Contains(r.stdout, "kubectl ha-eject "+dead) {
 		s.t.Errorf("the command must suggest deleting the stale EtcdMember, but printed %s", r.stdout)
 	}
@@ -471,13 +471,13 @@ func (s *site) membersRemove() {
 	if err := s.api().Dynamic.Resource(resource).Delete(s.t.Context(), dead, metav1.DeleteOptions{}); err != nil {
 		s.t.Fatal(err)
 	}
-	if list := s.etcdList(0, "--timeout", briefly); list.count("healthy") != 2 || list.Quorum.MayFail != 0 {
+	if list := s.etcdList(0, "--request-timeout", briefly); list.count("healthy") != 2 || list.Quorum.MayFail != 0 {
 		s.t.Errorf("there must be two members, but got %+v", list)
 	}
 
 	s.etcdMembers(3, "remove", leader) // there's no terminal for a prompt
-	if r := s.etcdMembers(0, "remove", leader, "-y", "--timeout", briefly); !strings.Contains(r.stderr, "kubectl ha-eject "+leader) {
+	if r := s.etcdMembers(0, "remove", leader, "-y", "--request-timeout", briefly); !strings.Contains(r.stderr, "kubectl ha-eject "+leader) {
 		s.t.Error("the command must suggest ha-eject for a running host")
 	}
-	s.etcdMembers(3, "remove", other, "-y", "--timeout", briefly)
+	s.etcdMembers(3, "remove", other, "-y", "--request-timeout", briefly)
 }

@@ -43,13 +43,13 @@ func TestMove(t *testing.T) {
 		a, b := s.host(guide[0]), s.host(guide[1])
 		s.moveTo(map[string]netip.Addr{a.Name(): b.Address(), b.Name(): a.Address()})
 		s.says(s.update(3, "--yes"), "kubectl ha-recover")
-		s.backup(0, "-o", "backup.tar.gz")
+		s.backup(0, "--output-file", "backup.tar.gz")
 		s.recover(0, "--yes")
 	})
 	run("all, after a power failure", func(s *site) {
 		s.move(guide...)
 		s.powerCycle(guide...)
-		s.says(s.backup(3, "-o", "none.tar.gz"), "kubectl ha-recover")
+		s.says(s.backup(3, "--output-file", "none.tar.gz"), "kubectl ha-recover")
 		for _, moment := range []string{"write-address", "start-first"} {
 			s.killedAt(moment, haRecover, "--yes")
 		}

@@ -110,7 +110,7 @@ func TestRestoreFaults(t *testing.T) {
 	s.mustInit()
 	s.createObject("saved")
 	keys := s.objectKeys(production)
-	s.backup(0, "-o", "backup.tar.gz")
+	s.backup(0, "--output-file", "backup.tar.gz")
 	restore := []string{"--yes", "--from-backup=backup.tar.gz"}
 
 	t.Run("the cluster still runs", func(t *testing.T) {
@@ -152,7 +152,7 @@ func TestRestoreFaults(t *testing.T) {
 		s.mustInit("--write-kubeconfig=")
 		s.write(clusterFile{members: controller(spare, production)})
 		for _, reason := range []string{"different cluster", "another cluster"} {
-			s.says(s.backup(3, "-o", "foreign.tar.gz"), reason)
+			s.says(s.backup(3, "--output-file", "foreign.tar.gz"), reason)
 			s.says(s.recover(3, "--yes"), reason)
 			_ = s.host(production).Kill(t.Context()) // it fails the second time
 		}
@@ -249,7 +249,7 @@ func TestUpdateFaultsNewerEtcdOnThree(t *testing.T) {
 
 	s.recoverFrom(leader, s.loseQuorum(guide, leader))
 	keys := s.objectKeys(leader)
-	s.backup(0, "-o", "backup.tar.gz")
+	s.backup(0, "--output-file", "backup.tar.gz")
 	s.replace(guide...)
 	s.recover(0, "--yes", "--from-backup=backup.tar.gz")
 	s.checkObjects(leader, keys)

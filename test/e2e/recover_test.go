@@ -40,7 +40,7 @@ func TestRecover(t *testing.T) {
 
 	// All hosts are lost, and a new one takes over.
 	before := s.objectKeys(survivor)
-	s.backup(0, "-o", "backup.tar.gz")
+	s.backup(0, "--output-file", "backup.tar.gz")
 	s.replace(guide...)
 	s.write(clusterFile{members: controller(lost[0])})
 	s.recover(0, "--yes", "--from-backup=backup.tar.gz")

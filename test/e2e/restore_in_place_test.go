@@ -43,7 +43,7 @@ func TestRestoreInPlace(t *testing.T) {
 	if !s.simulated() {
 		s.sh(guide[0], "k0s kubectl -n kube-system rollout status daemonset/konnectivity-agent --timeout=2m")
 	}
-	s.backup(0, "-o", "good.tar.gz")
+	s.backup(0, "--output-file", "good.tar.gz")
 
 	t.Run("verify", func(t *testing.T) { s.in(t).verifyBackups(key) })
 	s.editFile("  k0s:\n", s.entry(worker("worker-2")[0], true)+"  k0s:\n")

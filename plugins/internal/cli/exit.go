@@ -41,7 +41,7 @@ func (e *UsageError) Error() string { return e.Err.Error() }
 // Unwrap returns the reason.
 func (e *UsageError) Unwrap() error { return e.Err }
 
-// UncheckedError means that a command couldn't check everything, and found no problem in the rest.
+// UncheckedError means that a command couldn't check everything, and found no problem in the rest. It may work later.
 type UncheckedError struct{ Err error }
 
 func (e *UncheckedError) Error() string { return e.Err.Error() }

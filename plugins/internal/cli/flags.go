@@ -2,6 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -15,13 +18,26 @@ func NoArguments(_ *cobra.Command, args []string) error {
 	return nil
 }
 
-// AddDryRun adds --dry-run, which without a value means "client".
-func AddDryRun(flags *pflag.FlagSet, value *string) {
-	flags.StringVar(value, "dry-run", *value, "show the steps without running them (same as --dry-run=client)")
-	flags.Lookup("dry-run").NoOptDefVal = "client"
+// VerboseFlag is the name of -v.
+const VerboseFlag = "verbose"
+
+// AddOutput adds -o, with completion. The first format is the default.
+func AddOutput(command *cobra.Command, value *string, formats []string) {
+	command.Flags().StringVarP(value, "output", "o", formats[0], "output format: "+strings.Join(formats, ", "))
+	complete := cobra.FixedCompletions(formats, cobra.ShellCompDirectiveNoFileComp)
+	_ = command.RegisterFlagCompletionFunc("output", complete) // this only fails if the flag doesn't exist
 }
 
-// AddVerbose adds -v.
-func AddVerbose(flags *pflag.FlagSet, value *bool) {
-	flags.BoolVarP(value, "verbose", "v", false, "show the commands that run on the hosts")
+// CheckOutput returns an error unless the value of -o is one of the formats.
+func CheckOutput(value string, formats []string) error {
+	if !slices.Contains(formats, value) {
+		return fmt.Errorf("--output=%s: want one of %s", value, strings.Join(formats, ", "))
+	}
+	return nil
+}
+
+// AddWatch adds --watch and --interval.
+func AddWatch(flags *pflag.FlagSet, watch *bool, interval *time.Duration) {
+	flags.BoolVarP(watch, "watch", "w", false, "refresh until interrupted")
+	flags.DurationVar(interval, "interval", *interval, "time between refreshes")
 }

@@ -23,28 +23,28 @@ func PrintObject(out io.Writer, format string, object any) error {
 	if format == "yaml" {
 		printer = &printers.YAMLPrinter{}
 	}
-	filterTexts(out, fields)
+	filterTexts(fields, func(text string) string { return report.Message(out, text) })
 	return printer.PrintObj(&unstructured.Unstructured{Object: fields}, report.Unfiltered(out))
 }
 
 // filterTexts filters each text in a value. Filtering the encoded object instead could break its syntax.
-func filterTexts(out io.Writer, value any) any {
+func filterTexts(value any, filter func(string) string) any {
 	switch value := value.(type) {
 	case string:
-		return report.Message(out, value)
+		return filter(value)
 	case map[string]any:
 		for name, field := range value {
-			value[name] = filterTexts(out, field)
+			value[name] = filterTexts(field, filter)
 		}
 	case []any:
 		for i, item := range value {
-			value[i] = filterTexts(out, item)
+			value[i] = filterTexts(item, filter)
 		}
 	}
 	return value
 }
 
-// PrintJSON writes any value as indented JSON.
+// PrintJSON writes any value as indented JSON. It's for observed data, so commands in it keep their spelling.
 func PrintJSON(out io.Writer, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
@@ -58,5 +58,6 @@ func PrintJSON(out io.Writer, value any) error {
 	}
 	encoder := json.NewEncoder(report.Unfiltered(out))
 	encoder.SetIndent("", "  ")
-	return encoder.Encode(filterTexts(out, fields))
+	filtered := filterTexts(fields, func(text string) string { return report.Data(out, text) })
+	return encoder.Encode(filtered)
 }

@@ -28,7 +28,6 @@ func Flags(command *cobra.Command) {
 	for flag, words := range map[string][]string{
 		"dry-run":  {"none", "client"},
 		"progress": {"auto", "tty", "plain", "json"},
-		"output":   {"table", "wide", "json", "yaml", "name"},
 		"role":     {"controller", "controller+worker"},
 	} {
 		register(command, flag, func(context.Context, flags) []candidate { return withoutDescriptions(words) })

@@ -29,7 +29,8 @@ func (cp *ControlPlane) CheckK0s() []error {
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
 		case m.checkRole() != nil: // CheckHosts has reported it
 		case m.Isolated():
-			problem(m, "an interrupted recovery has made it the only member of its etcd: run `kubectl ha-recover -f FILE`")
+			problem(m, "an interrupted recovery has made it the only member of its etcd: run `%s`",
+				cp.Selection.Suggest("kubectl ha-recover"))
 		case m.Running() && m.Status().Vars.StartupConfigPath != "" && m.Status().Vars.StartupConfigPath != k0s.ConfigPath:
 			problem(m, "k0s uses the configuration file %s: move it to %s, where k0s's commands look for it, and reinstall the "+
 				"service", m.Status().Vars.StartupConfigPath, k0s.ConfigPath)
@@ -128,11 +129,12 @@ func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
 		case found:
 		case known:
 			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
-				"run `kubectl ha-update -f FILE`. Otherwise, correct privateAddress in the cluster file",
-				m.Conn.Name(), strings.Join(other.PeerURLs, ", "), m.Address))
+				"run `%s`. Otherwise, correct privateAddress in the cluster file",
+				m.Conn.Name(), strings.Join(other.PeerURLs, ", "), m.Address, cp.Selection.Suggest("kubectl ha-update")))
 		case m != cp.Seed && m.BelongsToCluster() && m.EtcdData && !m.leftover: // k0s can't join with old data
+			eject := cp.Selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", m.Address))
 			problems = append(problems, fmt.Errorf("%s: found data in %s of an etcd member that the cluster no longer has: run "+
-				"`kubectl ha-eject %s --edit-file=false -f FILE` first", m.Conn.Name(), m.Entry.DataDirOrDefault(), m.Address))
+				"`%s` first", m.Conn.Name(), m.Entry.DataDirOrDefault(), eject))
 		}
 	}
 	if len(problems) > 0 || len(cp.Problems()) > 0 {

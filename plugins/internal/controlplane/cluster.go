@@ -116,6 +116,6 @@ func (cp *ControlPlane) EndRecovery(ctx context.Context) {
 		return m.K0s.DeleteNote(ctx)
 	})
 	if err != nil {
-		cp.Report.Warn(fmt.Sprintf("%v: run `kubectl ha-init -f FILE`", err))
+		cp.Report.Warn(fmt.Sprintf("%v: run `%s`", err, cp.Selection.Suggest("kubectl ha-init")))
 	}
 }

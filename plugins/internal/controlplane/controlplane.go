@@ -44,9 +44,12 @@ type ControlPlane struct {
 	unlistedHosts []*Controller // of members that aren't in the file
 }
 
+// DefaultPatience is the default of ControlPlane.Patience.
+const DefaultPatience = 5 * time.Second
+
 // New returns the control plane of a cluster file. The state of its controllers isn't known yet.
 func New(settings *machine.Settings, file *config.File, connect Connectors) *ControlPlane {
-	cp := &ControlPlane{Settings: settings, File: file, Patience: 5 * time.Second, connect: connect}
+	cp := &ControlPlane{Settings: settings, File: file, Patience: DefaultPatience, connect: connect}
 	for _, h := range file.Cluster.Controllers() {
 		cp.hosts = append(cp.hosts, cp.newController(&machine.Machine{Entry: h}))
 	}

@@ -99,8 +99,8 @@ func (cp *ControlPlane) checkVoters(s *health.Snapshot, members, leaving []etcd.
 func (cp *ControlPlane) checkExternalAddress() []error {
 	var problems []error
 	for _, m := range cp.MissingExternalAddress() {
-		problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the load balancer's address %s: run `kubectl "+
-			"ha-init -f FILE` first", m.Conn.Name(), cp.File.LoadBalancer.Address))
+		problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the load balancer's address %s: run "+
+			"`%s` first", m.Conn.Name(), cp.File.LoadBalancer.Address, cp.Selection.Suggest("kubectl ha-init")))
 	}
 	return problems
 }
@@ -112,8 +112,8 @@ func (cp *ControlPlane) checkVersions() []error {
 	for _, m := range cp.Controllers() {
 		if m.Voter && !k0s.SameVersion(m.Facts.K0sVersion, cp.Seed.Facts.K0sVersion) {
 			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with "+
-				"`kubectl ha-update -f FILE`", m.Conn.Name(), m.Facts.K0sVersion, cp.Seed.Conn.Name(),
-				cp.Seed.Facts.K0sVersion))
+				"`%s`", m.Conn.Name(), m.Facts.K0sVersion, cp.Seed.Conn.Name(),
+				cp.Seed.Facts.K0sVersion, cp.Selection.Suggest("kubectl ha-update")))
 		}
 	}
 	return problems

@@ -2,7 +2,6 @@ package controlplane
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -39,12 +38,13 @@ func (cp *ControlPlane) CheckUpdate(s *health.Snapshot) []error {
 		return problems
 	}
 	problems = slices.Concat(cp.CompareMembers(members), cp.CheckK0s(), machine.Problems(s.Objects.CheckIdle()))
+	join := cp.Selection.Suggest("kubectl ha-join")
 	for _, s := range cp.Unlisted {
 		problems = append(problems, fmt.Errorf("controller %s isn't in the cluster file, but all controllers need "+
-			"the same settings: add it with `kubectl ha-join -f FILE %s`", s.Name, s.Address))
+			"the same settings: add it with `%s %s`", s.Name, join, s.Address))
 	}
 	for _, m := range cp.nonVoters() {
-		cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `kubectl ha-join -f FILE`")
+		cp.Report.Warn(m.Name() + " isn't a member, and stays unchanged: to add it, run `" + join + "`")
 		m.Part = machine.Ignored
 	}
 	return append(problems, cp.checkExternalAddress()...)
@@ -58,5 +58,5 @@ func (cp *ControlPlane) Leader(ctx context.Context) (*Controller, error) {
 			return cp.controllerAt(member), nil
 		}
 	}
-	return nil, errors.New("etcd has no leader: run `kubectl etcd-members`")
+	return nil, fmt.Errorf("etcd has no leader: run `%s`", cp.Selection.Suggest("kubectl etcd-members"))
 }

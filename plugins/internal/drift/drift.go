@@ -87,7 +87,7 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	})
 	failed := func(u *Update) bool { _, found := compared.Load(u); return !found }
 	d.Controllers, d.Workers = slices.DeleteFunc(d.Controllers, failed), slices.DeleteFunc(d.Workers, failed)
-	ctx, cancel := cp.WithTimeout(ctx)
+	ctx, cancel := context.WithTimeoutCause(ctx, cp.Timeout, fmt.Errorf("no response within %s", cp.Timeout))
 	defer cancel()
 	return d, errors.Join(err, d.compareDynamic(ctx))
 }

@@ -63,7 +63,7 @@ func (lb *LoadBalancer) CheckConfigured() []error {
 		}
 		if !found {
 			problems = append(problems, fmt.Errorf("%s: its HAProxy isn't configured for this control plane: "+
-				"run `kubectl ha-init -f FILE` first", h.Conn.Name()))
+				"run `%s` first", h.Conn.Name(), lb.Selection.Suggest("kubectl ha-init")))
 		}
 	}
 	return problems
@@ -83,11 +83,11 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, servers Servers) []err
 		case err != nil:
 			return err
 		case !current.HasBlock:
-			return fmt.Errorf("%s has no section that kubectl-ha manages: run `kubectl ha-init -f FILE`, "+
-				"which takes over existing sections", current.Path)
+			return fmt.Errorf("%s has no section that kubectl-ha manages: run `%s`, "+
+				"which takes over existing sections", current.Path, lb.Selection.Suggest("kubectl ha-init"))
 		case current.Runtime == nil:
-			return errors.New("HAProxy isn't running, or doesn't use its configuration file: " +
-				"run `kubectl ha-init -f FILE` to repair it")
+			return fmt.Errorf("HAProxy isn't running, or doesn't use its configuration file: run `%s` to repair it",
+				lb.Selection.Suggest("kubectl ha-init"))
 		}
 		_, err = h.planFrom(current, servers)
 		return err

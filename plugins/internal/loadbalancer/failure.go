@@ -41,7 +41,7 @@ func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem
 		}
 		if !h.failed.Swap(true) {
 			lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. "+
-				"Once it's back, run `kubectl ha-init -f FILE` to update it", h.At(problem)))
+				"Once it's back, run `%s` to update it", h.At(problem), lb.Selection.Suggest("kubectl ha-init")))
 		}
 		return true
 	}

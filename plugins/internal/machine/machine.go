@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -29,6 +30,8 @@ type Settings struct {
 	Parallel int           // number of hosts to work on at the same time
 	Timeout  time.Duration // for each condition that a step waits for
 	Report   *report.Reporter
+
+	Selection health.Selection // for suggested commands
 }
 
 // PollInterval is the time between two checks of a condition that a step waits for.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
@@ -27,7 +29,7 @@ func (o *Options) Discover(ctx context.Context) error {
 	if o.userAPI, err = o.Discovery.API(); err != nil || o.File != "" {
 		return err
 	}
-	if err := o.Discovery.CheckExpiry(); err != nil {
+	if err := o.CheckExpiry(); err != nil {
 		return err
 	}
 	o.found, err = o.Discovery.Text(ctx, o.userAPI, o.userAPI.Server(), len(o.LoadBalancers) > 0 || o.ControllersOnly)
@@ -38,37 +40,34 @@ func (o *Options) Discover(ctx context.Context) error {
 	case errors.Is(err, errNoLoadBalancer):
 		return err
 	case err != nil:
-		return fmt.Errorf("finding the controllers through the kubeconfig (%s): %w: fix that, or use -f FILE",
-			o.userAPI.Server(), err)
+		return retryIfDown(fmt.Errorf("finding the controllers through the kubeconfig (%s): %w: fix that, or use "+
+			"-f FILE", o.userAPI.Server(), err))
 	}
 	return nil
 }
 
+// retryIfDown gives an error the exit code cli.ExitRetry if the API in the user's kubeconfig is down.
+func retryIfDown(err error) error {
+	if kube.IsDown(err) {
+		return &cli.UncheckedError{Err: err}
+	}
+	return err
+}
+
 // completeText parses a cluster file that Discover generated, and stores it in o.Cluster.
 func (o *Options) completeText(text []byte) error {
-	balancers := make([]string, len(o.LoadBalancers))
-	for i, target := range o.LoadBalancers {
-		balancers[i] = o.Discovery.Balancer(target)
-	}
-	file, err := config.LoadText(controlplane.ConfigMap, text, balancers...)
-	if err != nil {
-		return err
-	}
-	for _, h := range file.LoadBalancer.Hosts {
-		if len(balancers) > 0 && h.Conn.SSH != nil {
-			h.Conn.SSH.KeyPath = o.Discovery.Key()
-		}
-	}
-	o.Cluster = file
-	return nil
+	return o.use(config.LoadText(controlplane.ConfigMap, text, o.targets(o.LoadBalancers)...))
+}
+
+// NewSettings returns the settings for the steps.
+func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
+	return &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter, Selection: o.Selection()}
 }
 
 // NewControlPlane returns the control plane of o.Cluster. The state of its controllers isn't known yet.
 func (o *Options) NewControlPlane(s *machine.Settings, connect controlplane.Connectors) *controlplane.ControlPlane {
 	cp := controlplane.New(s, o.Cluster, connect)
-	if o.Discovery != nil {
-		cp.Override = o.Discovery.Override
-	}
+	cp.Override, cp.Patience = o.Override, o.RequestTimeout
 	if o.Fileless() {
 		cp.Discovery = &o.discovery
 	}
@@ -141,7 +140,7 @@ func (op *Operation) checkKubeconfig(ctx context.Context) error {
 	}
 	fingerprint, err := op.Options.userAPI.CA(ctx)
 	if err != nil {
-		return err
+		return retryIfDown(err)
 	}
 	if fingerprint != op.ControlPlane.CA() {
 		return cli.Refuse("%s and the kubeconfig belong to different clusters: choose the right one with --kubeconfig or "+

@@ -3,9 +3,6 @@ package operation
 import (
 	"cmp"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
@@ -16,72 +13,28 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// DiscoveryFlags select a cluster, and configure SSH to hosts that aren't in a cluster file.
+// DiscoveryFlags select a cluster in the user's kubeconfig.
 type DiscoveryFlags struct {
-	Kube *genericclioptions.ConfigFlags
+	*SSHFlags
 
-	SSHUser   string
-	SSHKey    string
-	SSHPort   int // 0 uses the port from ssh_config
-	SSHConfig string
-	DataDir   string
-
-	defined *pflag.FlagSet // set by AddFlags
+	Kube    *genericclioptions.ConfigFlags
+	DataDir string
 }
 
-// newDiscoveryFlags returns the defaults.
-func newDiscoveryFlags() DiscoveryFlags {
-	return DiscoveryFlags{Kube: kubeFlags(), DataDir: config.DefaultDataDir}
-}
-
-// kubeFlags returns the kubectl flags that select a cluster and a user.
-func kubeFlags() *genericclioptions.ConfigFlags {
-	all := genericclioptions.NewConfigFlags(true)
-	return &genericclioptions.ConfigFlags{
-		KubeConfig: all.KubeConfig, Context: all.Context, ClusterName: all.ClusterName, AuthInfoName: all.AuthInfoName,
+// newDiscoveryFlags returns the defaults. The arguments point to the values of flags that all commands have.
+func newDiscoveryFlags(ssh *SSHFlags, kubeconfig *string) DiscoveryFlags {
+	selection := &genericclioptions.ConfigFlags{
+		KubeConfig: kubeconfig, Context: new(string), ClusterName: new(string), AuthInfoName: new(string),
 	}
+	return DiscoveryFlags{SSHFlags: ssh, Kube: selection, DataDir: config.DefaultDataDir}
 }
 
-// AddFlags adds the flags to a command.
-func (f *DiscoveryFlags) AddFlags(flags *pflag.FlagSet) {
-	f.defined = pflag.NewFlagSet("", pflag.ContinueOnError)
-	f.defined.StringVar(&f.SSHUser, "ssh-user", "", "SSH user for hosts that aren't in the cluster file")
-	f.defined.StringVar(&f.SSHKey, "ssh-key", "", "SSH private key file for hosts that aren't in the cluster file")
-	f.defined.IntVar(&f.SSHPort, "ssh-port", 0, "SSH port of hosts that aren't in the cluster file (default: from "+
-		"ssh_config, or 22)")
-	f.defined.StringVar(&f.SSHConfig, "ssh-config", "",
-		"SSH configuration file to use instead of ~/.ssh/config and /etc/ssh/ssh_config")
-	f.defined.StringVar(&f.DataDir, "data-dir", f.DataDir,
-		"k0s data directory on hosts that aren't in the cluster file (if k0s's service names none)")
-	f.Kube.AddFlags(f.defined)
-	for name, usage := range map[string]string{
-		"kubeconfig": "kubeconfig file to use", "context": "kubeconfig context to use",
-		"cluster": "kubeconfig cluster to use", "user": "kubeconfig user to use",
-	} {
-		f.defined.Lookup(name).Usage = usage
-	}
-	flags.AddFlagSet(f.defined)
-}
-
-// changed returns the flags that the user has set, each followed by its value.
-func (f *DiscoveryFlags) changed() []string {
-	var words []string
-	if f != nil && f.defined != nil {
-		f.defined.VisitAll(func(flag *pflag.Flag) {
-			if flag.Changed {
-				words = append(words, "--"+flag.Name, flag.Value.String())
-			}
-		})
-	}
-	return words
-}
-
-// Validate checks the values of the flags.
-func (f *DiscoveryFlags) Validate() error {
-	if f.SSHPort < 0 || f.SSHPort > 65535 {
-		return fmt.Errorf("--ssh-port=%d: want a port number", f.SSHPort)
-	}
-	return nil
+func (f *DiscoveryFlags) addFlags(flags *pflag.FlagSet) {
+	flags.StringVar(f.Kube.Context, "context", "", "kubeconfig context to use")
+	flags.StringVar(f.Kube.ClusterName, "cluster", "", "kubeconfig cluster to use")
+	flags.StringVar(f.Kube.AuthInfoName, "user", "", "kubeconfig user to use")
+	flags.StringVar(&f.DataDir, "data-dir", f.DataDir, "k0s's data directory, if neither the cluster file nor k0s's "+
+		"service names it")
 }
 
 // NamesKubeconfig reports whether a flag selects the kubeconfig, or something in it. If none does, commands with a
@@ -131,60 +84,4 @@ func (f *DiscoveryFlags) API() (*kube.Cluster, error) {
 		return nil, err
 	}
 	return kube.ConnectTo(config)
-}
-
-// Connection returns the SSH settings for a host if only its address is known.
-func (f *DiscoveryFlags) Connection(address string) config.Connection {
-	return config.Connection{SSH: &config.SSH{Address: address, User: f.SSHUser, Port: f.SSHPort, KeyPath: f.SSHKey}}
-}
-
-// Override applies the flags to a connection from the ConfigMap kubectl-ha. Another user may have written the
-// ConfigMap, so it drops the paths of keys that don't exist on this machine. ssh_config then selects the key.
-func (f *DiscoveryFlags) Override(c config.Connection) config.Connection {
-	switch {
-	case c.SSH != nil:
-		s := *c.SSH
-		s.User, s.Port = cmp.Or(f.SSHUser, s.User), cmp.Or(f.SSHPort, s.Port)
-		s.KeyPath = cmp.Or(f.Key(), ifExists(s.KeyPath))
-		if s.Bastion != nil {
-			bastion := *s.Bastion
-			bastion.KeyPath = ifExists(bastion.KeyPath)
-			s.Bastion = &bastion
-		}
-		c.SSH = &s
-	case c.OpenSSH != nil:
-		o := *c.OpenSSH
-		o.User, o.Port = cmp.Or(f.SSHUser, o.User), cmp.Or(f.SSHPort, o.Port)
-		o.KeyPath = cmp.Or(f.Key(), ifExists(o.KeyPath))
-		c.OpenSSH = &o
-	}
-	return c
-}
-
-// Balancer adds the user from --ssh-user to a value of --lb, [USER@]HOST[:PORT], if it has none.
-func (f *DiscoveryFlags) Balancer(target string) string {
-	if f.SSHUser == "" || strings.Contains(target, "@") {
-		return target
-	}
-	return f.SSHUser + "@" + target
-}
-
-// Key returns the absolute path of --ssh-key.
-func (f *DiscoveryFlags) Key() string {
-	if f.SSHKey == "" {
-		return ""
-	}
-	path, err := filepath.Abs(f.SSHKey)
-	if err != nil {
-		return f.SSHKey // the current directory was deleted; opening the key reports the error
-	}
-	return path
-}
-
-// ifExists returns the path if it's a regular file, or else an empty string.
-func ifExists(path string) string {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return ""
-	}
-	return path
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/pflag"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -104,7 +103,7 @@ func TestText(t *testing.T) {
 		"from the kubeconfig of a single controller": {cluster("", nil, members...), "https://10.10.0.2:6443", true, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newDiscoveryFlags()
+			f := newDiscoveryFlags(new(SSHFlags), new(string))
 			if c.change != nil {
 				c.change(&f)
 			}
@@ -135,7 +134,7 @@ func TestErrorSaysWhatIsMissing(t *testing.T) {
 		"a broken ConfigMap": {cluster("kind: x", nil, member), false, "kube-system/kubectl-ha:1: "},
 		"no controllers":     {cluster(savedFile, nil, controlNode("w1", "10.10.20.2")), false, "no EtcdMember objects"},
 	} {
-		f := newDiscoveryFlags()
+		f := newDiscoveryFlags(new(SSHFlags), new(string))
 		_, err := f.Text(t.Context(), c.api, "", c.named)
 		if err == nil || !strings.Contains(err.Error(), c.says) || errors.Is(err, errNoLoadBalancer) != (name == "no ConfigMap") {
 			t.Errorf("%s: got %v", name, err)
@@ -154,13 +153,13 @@ func TestOverride(t *testing.T) {
 		}}
 	}
 	for name, c := range map[string]struct {
-		flags         DiscoveryFlags
+		flags         SSHFlags
 		have          config.Connection
 		want, bastion string
 	}{
-		"no flags":      {DiscoveryFlags{}, ssh("root", 22, existing), "root 22 " + existing, existing},
-		"a missing key": {DiscoveryFlags{}, ssh("root", 22, "/nowhere/id"), "root 22 ", ""},
-		"all flags":     {DiscoveryFlags{SSHUser: "ops", SSHPort: 2222, SSHKey: "/k"}, ssh("root", 22, existing), "ops 2222 /k", existing},
+		"no flags":      {SSHFlags{}, ssh("root", 22, existing), "root 22 " + existing, existing},
+		"a missing key": {SSHFlags{}, ssh("root", 22, "/nowhere/id"), "root 22 ", ""},
+		"all flags":     {SSHFlags{SSHUser: "ops", SSHPort: 2222, SSHKey: "/k"}, ssh("root", 22, existing), "ops 2222 /k", existing},
 	} {
 		got := c.flags.Override(c.have).SSH
 		text := strings.Join([]string{got.User, strconv.Itoa(got.Port), got.KeyPath}, " ")
@@ -169,22 +168,28 @@ func TestOverride(t *testing.T) {
 		}
 	}
 	withoutKey := config.Connection{OpenSSH: &config.OpenSSH{Address: "a", KeyPath: "/nowhere/id"}}
-	openSSH := (&DiscoveryFlags{SSHUser: "ops"}).Override(withoutKey).OpenSSH
+	openSSH := (&SSHFlags{SSHUser: "ops"}).Override(withoutKey).OpenSSH
 	if openSSH.User != "ops" || openSSH.KeyPath != "" {
 		t.Errorf("got %+v", openSSH)
 	}
-	if got := (&DiscoveryFlags{}).Override(config.Connection{Localhost: true}); !got.Localhost {
+	if got := (&SSHFlags{}).Override(config.Connection{Localhost: true}); !got.Localhost {
 		t.Errorf("got %+v", got)
 	}
 }
 
-func TestBalancer(t *testing.T) {
-	for target, want := range map[string]string{"10.10.4.10": "ops@10.10.4.10", "root@10.10.4.10:22": "root@10.10.4.10:22"} {
-		if got := (&DiscoveryFlags{SSHUser: "ops"}).Balancer(target); got != want {
-			t.Errorf("got %s", got)
-		}
-		if got := (&DiscoveryFlags{}).Balancer(target); got != target {
-			t.Errorf("got %s", got)
+func TestTargets(t *testing.T) {
+	for _, c := range []struct {
+		flags        SSHFlags
+		target, want string
+	}{
+		{SSHFlags{}, "10.10.4.10", "10.10.4.10"},
+		{SSHFlags{SSHUser: "ops"}, "10.10.4.10", "ops@10.10.4.10"},
+		{SSHFlags{SSHUser: "ops", SSHPort: 2222}, "root@10.10.4.10:22", "root@10.10.4.10:22"},
+		{SSHFlags{SSHUser: "ops", SSHPort: 2222}, "root@lb", "root@lb:2222"},
+		{SSHFlags{SSHUser: "ops", SSHPort: 2222}, "fd00::1", "ops@[fd00::1]:2222"},
+	} {
+		if got := c.flags.targets([]string{c.target}); got[0] != c.want {
+			t.Errorf("%s with %+v: got %s, want %s", c.target, c.flags, got, c.want)
 		}
 	}
 }
@@ -207,31 +212,10 @@ func TestRedirect(t *testing.T) {
 		"another controller was removed":  {fingerprint, "10.10.2.2", ""},
 		"same address in another cluster": {"other", "10.10.0.2", ""},
 	} {
-		f := newDiscoveryFlags()
+		f := newDiscoveryFlags(new(SSHFlags), new(string))
 		*f.Kube.KubeConfig = path
 		if got := f.Redirect(c.ca, func(host string) bool { return host == c.removed }, "https://10.10.1.2:6443"); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
-		}
-	}
-}
-
-func TestSelectionRepeatsTheFlagsThatSelectTheCluster(t *testing.T) {
-	for line, want := range map[string]string{
-		"":                         "",
-		"--data-dir=/data -c x":    " --data-dir /data",
-		"--context prod":           " --context prod",
-		"--ssh-user ops -f c.yaml": " -f c.yaml --ssh-user ops",
-	} {
-		f, file := newDiscoveryFlags(), ""
-		flags := pflag.NewFlagSet("command", pflag.ContinueOnError)
-		flags.StringVarP(&file, "filename", "f", "", "")
-		flags.StringP("change", "c", "", "")
-		f.AddFlags(flags)
-		if err := flags.Parse(strings.Fields(line)); err != nil {
-			t.Fatal(err)
-		}
-		if got := (&Options{File: file, Discovery: &f}).WithClusterFlags(""); got != want {
-			t.Errorf("%s: got %q, want %q", line, got, want)
 		}
 	}
 }

@@ -23,20 +23,19 @@ func NewDrainFlags() DrainFlags {
 
 // AddDrainFlags adds the flags to a command.
 func (o *DrainFlags) AddDrainFlags(flags *pflag.FlagSet) {
-	flags.BoolVar(&o.Drain.Force, "force", false, "continue even if there are pods that no Deployment, StatefulSet "+
-		"or similar would recreate")
+	flags.BoolVar(&o.Drain.Force, "force", false, "also delete pods that nothing recreates")
 	flags.BoolVar(&o.SkipDrain, "skip-drain", false, "don't drain the Node")
 	flags.IntVar(&o.Drain.GracePeriod, "grace-period", o.Drain.GracePeriod,
-		"seconds that each pod gets to terminate; if negative, the pod's own setting applies")
+		"seconds that pods get to terminate; if negative, their own setting")
 	flags.BoolVar(&o.Drain.IgnoreDaemonSets, "ignore-daemonsets", o.Drain.IgnoreDaemonSets,
 		"ignore pods that DaemonSets manage")
 	flags.BoolVar(&o.Drain.DeleteEmptyDirData, "delete-emptydir-data", false,
-		"continue even if there are pods using emptyDir volumes, whose data is deleted")
+		"also delete pods with data in emptyDir volumes")
 	flags.BoolVar(&o.Drain.DisableEviction, "disable-eviction", false,
-		"delete pods instead of evicting them, which bypasses PodDisruptionBudgets")
-	flags.StringVar(&o.Drain.PodSelector, "pod-selector", "", "drain only pods with these labels, as KEY=VALUE,...")
+		"delete pods regardless of PodDisruptionBudgets")
+	flags.StringVar(&o.Drain.PodSelector, "pod-selector", "", "only drain pods with these labels: KEY=VALUE,...")
 	flags.IntVar(&o.Drain.SkipWait, "skip-wait-for-delete-timeout", 0,
-		"if greater than 0, don't wait for pods whose deletion began more than this many seconds ago")
+		"don't wait for pods that were deleted more than this many seconds ago")
 }
 
 // Validate checks the flags.
@@ -69,7 +68,7 @@ func (o *Options) UseDrainOptions(flags *DrainFlags) {
 		{"skip-wait-for-delete-timeout", true, func() { drain.SkipWait = int(file.SkipWaitForDeleteTimeout.Seconds()) }},
 		{"pod-selector", true, func() { drain.PodSelector = file.PodSelector }},
 	} {
-		if option.inFile && !o.given(option.flag) {
+		if option.inFile && !o.flags.Changed(option.flag) {
 			option.apply()
 		}
 	}

@@ -35,7 +35,7 @@ type Entries struct {
 // to o.Cluster. The file itself only changes when the step from Entries.Add runs. If a host is in the file as a worker,
 // AddHosts returns an error.
 func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries, error) {
-	e := Entries{role: role, path: o.File}
+	e := Entries{role: role, path: o.File, kept: !o.EditFile}
 	for _, target := range targets {
 		if o.Cluster.Cluster.Find(target) == nil {
 			e.targets = append(e.targets, target)
@@ -84,7 +84,7 @@ func (o *Options) readWith(e Entries) error {
 		if file, err = e.added(); err != nil {
 			return err
 		}
-		o.Cluster, err = config.LoadText(o.File, file.data, o.LoadBalancers...)
+		err = o.use(config.LoadText(o.File, file.data, o.targets(o.LoadBalancers)...))
 	}
 	if err != nil {
 		return err
@@ -97,12 +97,6 @@ func (o *Options) readWith(e Entries) error {
 		o.Cluster.Warnings = append(o.Cluster.Warnings, what+", unlike the other controllers: if it needs any, "+remedy)
 	}
 	return nil
-}
-
-// ReadOnly returns entries that Add doesn't write to the file.
-func (e Entries) ReadOnly() Entries {
-	e.kept = true
-	return e
 }
 
 // edited is a cluster file with the missing entries, and what was added.

@@ -47,7 +47,16 @@ func TestAddWritesMissingEntries(t *testing.T) {
 	if lines, err := s.Detail(t.Context()); changed(lines) != "+    - "+entry || err != nil {
 		t.Errorf("got %q, %v", lines, err)
 	}
-	if reason, err := entries.ReadOnly().Add("Add it").Skip(t.Context()); reason != "disabled by --edit-file=false: add the entry for 10.10.5.2 yourself" || err != nil {
+	readOnly := parse(t, "-f", o.File)
+	readOnly.EditFile = false
+	if err := readOnly.Complete(); err != nil {
+		t.Fatal(err)
+	}
+	_, kept, err := readOnly.AddHosts("", "10.10.1.2", "10.10.5.2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if reason, err := kept.Add("Add it").Skip(t.Context()); reason != "disabled by --edit-file=false: add the entry for 10.10.5.2 yourself" || err != nil {
 		t.Errorf("got %q, %v", reason, err)
 	}
 	// The user edits the file in the meantime.

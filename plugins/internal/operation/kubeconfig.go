@@ -28,10 +28,7 @@ func (op *Operation) admins(ca string) []kube.Admin {
 	o := op.Options
 	files := slices.Concat(o.Kubeconfigs, []string{DefaultKubeconfig},
 		clientcmd.NewDefaultClientConfigLoadingRules().GetLoadingPrecedence())
-	if o.Discovery != nil {
-		files = append(files, *o.Discovery.Kube.KubeConfig)
-	}
-	return kube.FindAdmins(files, ca)
+	return kube.FindAdmins(append(files, o.Kubeconfig), ca)
 }
 
 // ExpiringAdmins returns those of Admins that expire soon, or have expired.
@@ -79,8 +76,8 @@ func DescribeRenewals(admins []kube.Admin) []string {
 
 // CheckExpiry returns an error if the client certificate in the user's kubeconfig has expired. The API server would
 // only say "Unauthorized".
-func (f *DiscoveryFlags) CheckExpiry() error {
-	config, err := f.RESTConfig()
+func (o *Options) CheckExpiry() error {
+	config, err := o.Discovery.RESTConfig()
 	if err != nil || rest.LoadTLSFiles(config) != nil {
 		return err
 	}
@@ -93,9 +90,9 @@ func (f *DiscoveryFlags) CheckExpiry() error {
 	if !isAdmin {
 		return errors.New(problem + health.Expiry(left) + ": get a new one, or use -f FILE")
 	}
-	renew := health.Selection{Flags: f.changed()}.Command("ha-update", "--restart")
+	renew := o.Selection().Command("ha-update", "--restart")
 	return &ExpiredAdminError{
-		Admin: kube.Admin{File: cmp.Or(*f.Kube.KubeConfig, "your kubeconfig"), User: "k0s's admin", Expires: expires},
+		Admin: kube.Admin{File: cmp.Or(o.Kubeconfig, "your kubeconfig"), User: "k0s's admin", Expires: expires},
 		text:  problem + health.Expiry(left) + ": to renew it, run `" + shell.Join(renew) + "`",
 	}
 }

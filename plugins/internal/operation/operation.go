@@ -3,11 +3,11 @@
 package operation
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -54,7 +54,7 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	for _, warning := range o.Cluster.Warnings {
 		reporter.Warn(warning)
 	}
-	settings := &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter}
+	settings := o.NewSettings(reporter)
 	op := New(o, command, settings, controlplane.ConnectThrough(machine.ConnectBy(o.Connector(reporter))))
 	op.Inspect(ctx)
 	if err := op.Settle(ctx); err != nil {
@@ -88,12 +88,9 @@ func (o *Options) Reporter(mode report.Mode) *report.Reporter {
 
 // Connector returns a connector with the SSH settings from the flags. It prompts the user if necessary.
 func (o *Options) Connector(reporter *report.Reporter) *host.Connector {
-	connector := &host.Connector{Timeout: o.ConnectTimeout}
+	connector := &host.Connector{Timeout: cmp.Or(o.ConnectTimeout, 2*o.RequestTimeout), SSHConfig: o.SSHConfig}
 	if o.Verbose {
 		connector.Trace = func(host, command string) { reporter.Info(host + ": " + traced(command)) }
-	}
-	if o.Discovery != nil {
-		connector.SSHConfig = o.Discovery.SSHConfig
 	}
 	o.Confirmer().Attend(connector, reporter.Prompt)
 	return connector
@@ -204,7 +201,7 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 	o, reporter := op.Options, op.Settings.Report
 	synced := op.findSyncer(ctx)
 	if o.DryRun == "client" {
-		return printPlan(ctx, o.Out, os.Getenv, op.command, steps)
+		return op.printPlan(ctx, steps)
 	}
 	if confirm != nil {
 		if err := confirm(ctx, o.Confirmer()); err != nil {
@@ -271,7 +268,7 @@ func (op *Operation) finish(result step.Result, summary func(io.Writer, step.Res
 func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 	confirm func(context.Context, *cli.Confirmer) error) error {
 	if op.Options.DryRun == "client" {
-		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
+		return op.printPlan(ctx, steps)
 	}
 	if confirm != nil {
 		if err := confirm(ctx, op.Options.Confirmer()); err != nil {
@@ -303,7 +300,7 @@ func (op *Operation) record(ctx context.Context) {
 // while another command runs. With --dry-run, it only prints the steps.
 func (op *Operation) RunReadOnly(ctx context.Context, steps []step.Step, summary func(step.Result)) error {
 	if op.Options.DryRun == "client" {
-		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
+		return op.printPlan(ctx, steps)
 	}
 	result, err := step.Run(ctx, steps, op.Settings.Report)
 	if err != nil {

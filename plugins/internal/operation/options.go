@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -22,9 +21,12 @@ import (
 // Options are the flags and streams of all commands that change a control plane.
 type Options struct {
 	genericiooptions.IOStreams
+	SSHFlags
 
 	File          string
 	LoadBalancers []string // [USER@]HOST[:PORT]
+	Kubeconfig    string   // empty for kubectl's default
+	EditFile      bool     // write added and removed hosts to the cluster file
 	Yes           bool
 	DryRun        string // "none" or "client"
 	Progress      report.Mode
@@ -32,7 +34,10 @@ type Options struct {
 	Parallel      int           // number of hosts to work on at the same time
 	Timeout       time.Duration // for each condition that the command waits for
 
-	// ConnectTimeout limits the time to connect to each host. 0 is host.Connector's default.
+	// RequestTimeout is how long a host, an etcd member or an API server may take to respond.
+	RequestTimeout time.Duration
+
+	// ConnectTimeout limits the time to connect to each host. If it's 0, that may take as long as two responses.
 	ConnectTimeout time.Duration
 
 	// ControllersOnly is set for commands that don't need a load balancer. They ignore the one in the cluster file.
@@ -55,21 +60,19 @@ type Options struct {
 	// none.
 	Ignored *config.LoadBalancer
 
-	given     func(flag string) bool // set by AddFlags
+	flags     *pflag.FlagSet         // set by AddClusterFlags
 	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
 	discovery controlplane.Discovery // only used without a cluster file
 	found     []byte                 // generated cluster file; set by Discover if there's no other
 }
 
-// DefaultTimeout is the default of --timeout in commands that change hosts.
-const DefaultTimeout = 5 * time.Minute
-
 // NewOptions returns the defaults.
 func NewOptions(streams genericiooptions.IOStreams) Options {
 	return Options{
-		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: DefaultTimeout,
+		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
+		RequestTimeout: controlplane.DefaultPatience, EditFile: true,
 		NotAwaited: func(health.Controller) bool { return false },
-		given:      func(string) bool { return false },
+		flags:      new(pflag.FlagSet),
 	}
 }
 
@@ -80,59 +83,79 @@ func (o *Options) UserAPI() *kube.Cluster { return o.userAPI }
 // Fileless reports whether there's no cluster file, so that the hosts were found through the kubeconfig.
 func (o *Options) Fileless() bool { return o.found != nil }
 
-// AddClusterFlags adds the flags that select the hosts.
+// AddClusterFlags adds the flags that all commands have. They select the hosts, and say how to reach them.
 func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
+	o.flags = flags
 	flags.StringVarP(&o.File, "filename", "f", o.File, "cluster file")
+	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "your kubeconfig, if it isn't $KUBECONFIG or ~/.kube/config")
 	if !o.ControllersOnly {
-		flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
-			"HAProxy host, as [USER@]HOST[:PORT], if the cluster file has no LoadBalancer document; can be repeated")
+		o.AddBalancers(flags)
 	}
-	cli.AddVerbose(flags, &o.Verbose)
+	o.SSHFlags.addFlags(flags)
+	flags.DurationVar(&o.RequestTimeout, "request-timeout", o.RequestTimeout, "how long a host may take to respond")
+	flags.BoolVarP(&o.Verbose, cli.VerboseFlag, "v", false, "also show skipped steps, commands on hosts, and logs")
 }
 
-// AddFlags adds the flags that all commands have that change something.
+// AddBalancers adds --lb.
+func (o *Options) AddBalancers(flags *pflag.FlagSet) {
+	flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
+		"HAProxy host that isn't in the cluster file, as [USER@]HOST[:PORT]; can be repeated")
+}
+
+// AddFlags adds the flags of all commands that run a list of steps.
 func (o *Options) AddFlags(flags *pflag.FlagSet) {
-	o.given = flags.Changed
 	o.AddClusterFlags(flags)
-	flags.BoolVarP(&o.Yes, "yes", "y", false, "skip confirmation prompts, except for unknown host keys")
-	cli.AddDryRun(flags, &o.DryRun)
+	o.AddChangeFlags(flags)
+	o.AddTimeout(flags)
 	flags.Var(&o.Progress, "progress", "progress output: auto, tty, plain or json")
 	flags.IntVar(&o.Parallel, "parallel", o.Parallel, "number of hosts to work on at the same time")
-	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long to wait for each condition, such as a controller "+
-		"becoming ready")
+}
+
+// AddChangeFlags adds --yes, and --dry-run, which without a value means "client".
+func (o *Options) AddChangeFlags(flags *pflag.FlagSet) {
+	flags.BoolVarP(&o.Yes, "yes", "y", false, "skip confirmation prompts, except for unknown host keys")
+	flags.StringVar(&o.DryRun, "dry-run", o.DryRun, "only show the steps")
+	flags.Lookup("dry-run").NoOptDefVal = "client"
+}
+
+// AddTimeout adds --timeout.
+func (o *Options) AddTimeout(flags *pflag.FlagSet) {
+	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long each start, drain, backup or other task may take")
+}
+
+// AddEditFile adds --edit-file, for commands that add or remove hosts.
+func (o *Options) AddEditFile(flags *pflag.FlagSet) {
+	flags.BoolVar(&o.EditFile, "edit-file", o.EditFile, "update the hosts in the cluster file")
 }
 
 // AddDiscovery adds the flags of commands that can find the hosts through the kubeconfig.
 func (o *Options) AddDiscovery(flags *pflag.FlagSet) {
-	found := newDiscoveryFlags()
-	o.Discovery = &found
-	found.AddFlags(flags)
-	flags.Lookup("filename").Usage = "cluster file; if omitted, the command finds the hosts through your kubeconfig"
-	if lb := flags.Lookup("lb"); lb != nil {
-		lb.Usage = "HAProxy host, as [USER@]HOST[:PORT], if it's in neither the cluster file nor the ConfigMap " +
-			"kube-system/kubectl-ha; can be repeated"
-	}
+	o.Discovery = new(newDiscoveryFlags(&o.SSHFlags, &o.Kubeconfig))
+	o.Discovery.addFlags(flags)
 }
 
 // Selection returns how the user has selected the cluster, for suggested commands.
 func (o *Options) Selection() health.Selection {
-	return health.Selection{File: o.File, Flags: o.Discovery.changed(), Balancers: o.LoadBalancers}
+	names := []string{"ssh-config", "ssh-key", "ssh-port", "ssh-user"}
+	if o.Discovery != nil { // otherwise, the kubeconfig's current context may be another cluster
+		names = append([]string{"kubeconfig", "context", "cluster", "user", "data-dir"}, names...)
+	}
+	s := health.Selection{File: o.File, Balancers: o.LoadBalancers}
+	for _, name := range names {
+		if o.flags.Changed(name) {
+			s.Flags = append(s.Flags, "--"+name, o.flags.Lookup(name).Value.String())
+		}
+	}
+	return s
 }
 
-// WithClusterFlags appends the flags to a command that select the same cluster.
-func (o *Options) WithClusterFlags(command string) string {
-	flags := o.Discovery.changed()
-	if o.File != "" {
-		flags = append([]string{"-f", o.File}, flags...)
-	}
-	return strings.TrimRight(command+" "+shell.Join(flags), " ")
-}
+// WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha-join".
+func (o *Options) WithClusterFlags(command string) string { return o.Selection().Suggest(command) }
 
 // AddK0sBinary adds the flag --k0s-binary, for commands that add hosts.
 func (o *Options) AddK0sBinary(flags *pflag.FlagSet) {
 	flags.StringVar(&o.K0sBinary, "k0s-binary", "",
-		"local k0s binary to install on new hosts, if you don't use a cluster file (default: a copy from a running "+
-			"controller)")
+		"without -f, the k0s binary for new hosts (default: a copy from a controller)")
 }
 
 // Complete reads the cluster file, or the one that Discover generated.
@@ -145,10 +168,15 @@ func (o *Options) Complete() error {
 	case o.Fileless():
 		return o.completeText(o.found)
 	}
-	file, err := config.Load(o.File, o.LoadBalancers...)
+	return o.use(config.Load(o.File, o.targets(o.LoadBalancers)...))
+}
+
+// use stores a cluster file in o.Cluster, unless reading it has failed.
+func (o *Options) use(file *config.File, err error) error {
 	if err != nil {
 		return err
 	}
+	o.addKey(file)
 	o.Cluster = file
 	return nil
 }
@@ -156,9 +184,9 @@ func (o *Options) Complete() error {
 // completeControllers reads the cluster file without its load balancer.
 func (o *Options) completeControllers() (err error) {
 	if o.Fileless() {
-		o.Cluster, err = config.Parse(controlplane.ConfigMap, o.found)
+		err = o.use(config.Parse(controlplane.ConfigMap, o.found))
 	} else {
-		o.Cluster, err = config.LoadHosts(o.File)
+		err = o.use(config.LoadHosts(o.File))
 	}
 	if err != nil {
 		return err
@@ -180,10 +208,7 @@ func (o *Options) LocalFile(prefix, suffix string, now time.Time) string {
 
 // Validate checks the flags.
 func (o *Options) Validate() error {
-	var errs []error
-	if o.Discovery != nil {
-		errs = append(errs, o.Discovery.Validate())
-	}
+	errs := []error{o.SSHFlags.validate()}
 	if o.File != "" && o.K0sBinary != "" {
 		errs = append(errs, errors.New("--k0s-binary only works without -f: set k0sBinaryPath in the cluster file instead"))
 	}
@@ -200,6 +225,9 @@ func (o *Options) Validate() error {
 	}
 	if o.Timeout <= 0 {
 		errs = append(errs, fmt.Errorf("--timeout=%s: must be greater than 0", o.Timeout))
+	}
+	if o.RequestTimeout <= 0 {
+		errs = append(errs, fmt.Errorf("--request-timeout=%s: must be greater than 0", o.RequestTimeout))
 	}
 	return errors.Join(errs...)
 }

@@ -1,37 +1,98 @@
 package operation
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
+// parse returns the options of a command that can find the hosts through the kubeconfig.
+func parse(t *testing.T, args ...string) *Options {
+	t.Helper()
+	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
+	flags := pflag.NewFlagSet("command", pflag.ContinueOnError)
+	o.AddFlags(flags)
+	o.AddDiscovery(flags)
+	if err := flags.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+	return &o
+}
+
 func TestWithClusterFlags(t *testing.T) {
+	lb := []string{"-f", "c.yaml", "--lb", "lb1", "--lb", "ops@lb2"}
 	for name, c := range map[string]struct {
-		args []string
-		want string
+		args          []string
+		command, want string
 	}{
-		"current context": {[]string{"--timeout", "1m", "--lb", "10.10.4.10"}, "kubectl etcd-members"},
-		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl etcd-members -f prod/cluster.yaml"},
-		"context":         {[]string{"--context=prod"}, "kubectl etcd-members --context prod"},
+		"current context": {[]string{"--timeout", "1m", "--lb", "10.10.4.10"}, "kubectl etcd-members", ""},
+		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl etcd-members", " -f prod/cluster.yaml"},
+		"context":         {[]string{"--context=prod"}, "kubectl etcd-members", " --context prod"},
+		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha-eject cp1", " --data-dir /data"},
 		"SSH user": {[]string{"--ssh-user", "admin", "--kubeconfig", "my config", "--ssh-port", "2222"},
-			"kubectl etcd-members --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
-		"cluster file and context": {[]string{"--context", "it's", "-f", "c.yaml"}, `kubectl etcd-members -f c.yaml --context 'it'\''s'`},
+			"kubectl etcd-members", " --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
+		"cluster file and context": {[]string{"--context", "it's", "-f", "c.yaml"},
+			"kubectl etcd-members", ` -f c.yaml --context 'it'\''s'`},
+		"--lb":                {lb, "kubectl ha-join", " -f c.yaml --lb lb1 --lb ops@lb2"},
+		"--lb for defrag":     {lb, "kubectl etcd-members defrag", " -f c.yaml --lb lb1 --lb ops@lb2"},
+		"no --lb for backups": {lb, "kubectl ha-backup verify 'my  backup'", " -f c.yaml"},
+		"command that needs a file": {[]string{"--context=prod", "--ssh-key=id"},
+			"kubectl ha-update", " -f FILE --ssh-key id"},
 	} {
-		t.Run(name, func(t *testing.T) {
-			o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-			flags := pflag.NewFlagSet("command", pflag.ContinueOnError)
-			o.AddFlags(flags)
-			o.AddDiscovery(flags)
-			if err := flags.Parse(c.args); err != nil {
-				t.Fatal(err)
-			}
-			if got := o.WithClusterFlags("kubectl etcd-members"); got != c.want {
-				t.Errorf("got %s, want %s", got, c.want)
-			}
-		})
+		if got := parse(t, c.args...).WithClusterFlags(c.command); got != c.command+c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.command+c.want)
+		}
+	}
+}
+
+func TestSSHFlagsCompleteTheClusterFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "k0sctl.yaml")
+	const text = `apiVersion: k0sctl.k0sproject.io/v1beta1
+kind: Cluster
+spec:
+  hosts:
+    - {role: controller, ssh: {address: 10.10.0.2, keyPath: /keys/own}}
+    - {role: controller, ssh: {address: 10.10.1.2}}
+`
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o := parse(t, "-f", path, "--lb=10.10.4.10", "--ssh-key=/keys/flag", "--ssh-user=ops", "--ssh-port=2222")
+	if err := o.Complete(); err != nil {
+		t.Fatal(err)
+	}
+	hosts := o.Cluster.Cluster.Hosts
+	for want, conn := range map[string]config.Connection{
+		"root@10.10.0.2:22 /keys/own":    hosts[0].Conn,
+		"root@10.10.1.2:22 /keys/flag":   hosts[1].Conn,
+		"ops@10.10.4.10:2222 /keys/flag": o.Cluster.LoadBalancer.Hosts[0].Conn,
+	} {
+		if got := conn.String() + " " + conn.SSH.KeyPath; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestDryRunHidesSkippedSteps(t *testing.T) {
+	t.Setenv("LC_ALL", "C.UTF-8")
+	skipped := step.Step{Title: "Join the workers"}.SkipIf(func() string { return "there are none" })
+	for verbose, want := range map[bool]string{
+		false: "└─  1. run   Verify\nNothing changed (dry run). To see 1 skipped step, add -v.\n",
+		true:  "├─  1. skip  Join the workers: there are none\n└─  2. run   Verify\nNothing changed (dry run).\n",
+	} {
+		streams, _, out, _ := genericiooptions.NewTestIOStreams()
+		op := &Operation{Options: &Options{IOStreams: streams, Verbose: verbose}, command: "kubectl ha-init"}
+		err := op.printPlan(t.Context(), []step.Step{skipped, {Title: "Verify"}})
+		if err != nil || out.String() != "kubectl ha-init\n"+want {
+			t.Errorf("-v=%v: got %v\n%s", verbose, err, out)
+		}
 	}
 }
 

@@ -3,20 +3,38 @@ package operation
 import (
 	"context"
 	"fmt"
-	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// printPlan prints the steps that the command would run, as a tree. Below each step is what it does on each host.
-func printPlan(ctx context.Context, out io.Writer, getenv func(string) string, command string,
-	steps []step.Step) error {
+// printPlan prints the steps that the command would run.
+func (op *Operation) printPlan(ctx context.Context, steps []step.Step) error {
 	planned, err := step.Plan(ctx, steps)
 	if err != nil {
 		return err
 	}
+	shown := planned
+	if !op.Options.Verbose {
+		shown = slices.DeleteFunc(slices.Clone(planned), func(p step.Planned) bool { return p.Reason != "" })
+	}
+	if err := report.WriteTree(op.Options.Out, os.Getenv, planTree(op.command, shown)); err != nil {
+		return err
+	}
+	end := "Nothing changed (dry run)."
+	if hidden := len(planned) - len(shown); hidden > 0 {
+		end += fmt.Sprintf(" To see %s, add -v.", cli.Count(hidden, "skipped step"))
+	}
+	_, err = fmt.Fprintln(op.Options.Out, end)
+	return err
+}
+
+// planTree returns the steps as a tree. Below each step is what it does on each host.
+func planTree(command string, planned []step.Planned) report.Branch {
 	tree := report.Branch{Text: command}
 	for i, p := range planned {
 		b := report.Branch{Text: fmt.Sprintf("%2d. run   %s", i+1, p.Title), Below: branches(p.Detail)}
@@ -25,11 +43,7 @@ func printPlan(ctx context.Context, out io.Writer, getenv func(string) string, c
 		}
 		tree.Below = append(tree.Below, b)
 	}
-	if err := report.WriteTree(out, getenv, tree); err != nil {
-		return err
-	}
-	_, err = fmt.Fprintln(out, "Nothing changed (dry run).")
-	return err
+	return tree
 }
 
 // branches returns one branch for each line, and one for each diff.

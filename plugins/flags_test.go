@@ -1,0 +1,131 @@
+package plugins
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+)
+
+// walk calls visit with each command of each plugin, and the arguments that select it in the plugin.
+func walk(visit func(p plugin, command *cobra.Command, args []string)) {
+	for _, p := range all() {
+		var descend func(*cobra.Command, []string)
+		descend = func(command *cobra.Command, args []string) {
+			visit(p, command, args)
+			for _, child := range command.Commands() {
+				descend(child, append(slices.Clone(args), child.Name()))
+			}
+		}
+		descend(p.create(genericiooptions.NewTestIOStreamsDiscard()), nil)
+	}
+}
+
+func TestAFlagMeansTheSameEverywhere(t *testing.T) {
+	type use struct{ command, meaning string }
+	first := map[string]use{}
+	walk(func(_ plugin, command *cobra.Command, _ []string) {
+		check := func(flag *pflag.Flag) {
+			description := flag.Usage
+			if flag.Name == "output" { // the formats differ
+				description, _, _ = strings.Cut(description, ":")
+			}
+			meaning := fmt.Sprintf("-%s --%s %s[=%s] %q", flag.Shorthand, flag.Name, flag.Value.Type(), flag.NoOptDefVal,
+				description)
+			for _, name := range []string{flag.Name, flag.Shorthand} {
+				if other, seen := first[name]; !seen {
+					first[name] = use{command.CommandPath(), meaning}
+				} else if name != "" && other.meaning != meaning {
+					t.Errorf("%s has %s, but %s has %s", command.CommandPath(), meaning, other.command, other.meaning)
+				}
+			}
+		}
+		command.LocalFlags().VisitAll(check)
+		command.InheritedFlags().VisitAll(check)
+	})
+	if len(first) < 50 {
+		t.Errorf("found only %d flags", len(first))
+	}
+}
+
+func TestAllCommandsReachHostsInTheSameWay(t *testing.T) {
+	shared := strings.Fields("filename kubeconfig ssh-key ssh-user ssh-port ssh-config request-timeout verbose")
+	walk(func(_ plugin, command *cobra.Command, _ []string) {
+		for _, name := range shared {
+			if command.Flag(name) == nil {
+				t.Errorf("%s has no --%s", command.CommandPath(), name)
+			}
+		}
+	})
+}
+
+func TestCommandsAcceptTheFlagsThatWeSuggest(t *testing.T) {
+	selection := health.Selection{File: "cluster.yaml", Balancers: []string{"lb"}}
+	for _, name := range strings.Fields("kubeconfig context cluster user data-dir ssh-key ssh-user ssh-port ssh-config") {
+		selection.Flags = append(selection.Flags, "--"+name, "1")
+	}
+	walk(func(p plugin, command *cobra.Command, args []string) {
+		line := selection.Command(p.name, args...)
+		if err := command.ParseFlags(line[2+len(args):]); err != nil {
+			t.Errorf("%s: %v", line, err)
+		}
+		if lb := command.Flag("lb"); lb != nil && !lb.Changed {
+			t.Errorf("%s drops --lb", line)
+		}
+	})
+}
+
+func TestHelpFitsAndHasTheUsersSpelling(t *testing.T) {
+	byKubectl := install(t, "kubectl", "kubectl-ha")
+	mention := regexp.MustCompile(`kubectl[\s-](ha[\s-][a-z]+|etcd-members)`)
+	walk(func(p plugin, _ *cobra.Command, args []string) {
+		for spelling, start := range map[string][]string{
+			"^kubectl (ha-|etcd-members)": {p.program()},
+			"^kubectl ha ":                {byKubectl, p.short},
+			"^kubectl-ha ":                {"kubectl-ha", p.short},
+		} {
+			line := slices.Concat(start, args, []string{"--help"})
+			streams, _, out, _ := genericiooptions.NewTestIOStreams()
+			if code := Main(line, streams); code != cli.ExitDone || !strings.Contains(out.String(), "\nSSH flags:\n") {
+				t.Errorf("%s: exit code %d, and the flags must be grouped:\n%s", line, code, out)
+			}
+			for text := range strings.SplitSeq(out.String(), "\n") {
+				if columns := utf8.RuneCountInString(text); columns > 100 {
+					t.Errorf("%s: a line has %d columns: %s", line, columns, text)
+				}
+			}
+			for _, found := range mention.FindAllString(strings.ReplaceAll(out.String(), "/kubectl-ha", ""), -1) {
+				if !regexp.MustCompile(spelling).MatchString(found) {
+					t.Errorf("%s mentions %q", line, found)
+				}
+			}
+		}
+	})
+}
+
+func TestAllCommandsExitWithRetryIfTheAPIIsDown(t *testing.T) {
+	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
+	const text = `{apiVersion: v1, kind: Config, current-context: x, users: [{name: x, user: {token: a}}],
+contexts: [{name: x, context: {cluster: x, user: x}}], clusters: [{name: x, cluster: {server: 'https://127.0.0.1:1'}}]}`
+	if err := os.WriteFile(kubeconfig, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, line := range []string{"status", "eject cp1", "join cp4", "backup", "backup list", "etcd-members"} {
+		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
+		args := slices.Concat([]string{"kubectl-ha"}, strings.Fields(line), []string{"--kubeconfig", kubeconfig})
+		if code := Main(args, streams); code != cli.ExitRetry {
+			t.Errorf("%s: exit code %d: %s", line, code, errOut)
+		}
+	}
+}

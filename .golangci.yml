@@ -114,6 +114,7 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hastatus, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/habackup, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/harecover, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hareset, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers, desc: commands don't import each other}
         plugins-internal:
           files: ["**/plugins/internal/**"]

@@ -20,7 +20,7 @@ GORELEASER := $(GO) run github.com/goreleaser/goreleaser/v2@v2.16.0
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off)
 export CGO_ENABLED := 0
 # kubectl finds plugins by the names of their executables. They're all links to the same one.
-PLUGINS := ha_init ha_join ha_eject ha_update ha_status ha_backup ha_recover etcd_members
+PLUGINS := ha_init ha_join ha_eject ha_update ha_status ha_backup ha_recover ha_reset etcd_members
 
 .PHONY: help
 help: ## List the targets

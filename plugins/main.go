@@ -20,6 +20,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
 	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
 	"github.com/kubectl-ha/kubectl-ha/plugins/haupdate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -43,6 +44,7 @@ func all() []plugin {
 		{"ha-status", "status", hastatus.New},
 		{"ha-backup", "backup", habackup.New},
 		{"ha-recover", "recover", newRecover},
+		{"ha-reset", "reset", hareset.New},
 		{"etcd-members", "etcd-members", etcdmembers.New},
 	}
 }

@@ -27,6 +27,11 @@ const (
 	scheduleTimer      = units + BackupService + ".timer"
 )
 
+// ScheduleFiles returns the paths of the schedule's files.
+func ScheduleFiles() []string {
+	return []string{scheduleTimer, scheduleUnit, scheduleScriptPath, schedulePath}
+}
+
 //go:embed backup.sh
 var backupSource string
 

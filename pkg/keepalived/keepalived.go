@@ -184,6 +184,18 @@ func Assigns(config []byte, address netip.Addr) bool {
 	})
 }
 
+var addressPattern = regexp.MustCompile(`virtual_ipaddress_excluded\s*\{\s*([^\s/]+)`)
+
+// Address returns the virtual address in the file at IncludedPath. It's invalid if there's none, as in a TestConfig.
+func Address(config []byte) netip.Addr {
+	match := addressPattern.FindSubmatch(config)
+	if match == nil {
+		return netip.Addr{}
+	}
+	address, _ := netip.ParseAddr(string(match[1])) // an invalid one is the zero value
+	return address
+}
+
 var password = regexp.MustCompile(`(\bauth_pass[ \t]+)[^\r\n]+`)
 
 // Redact hides the passwords in a configuration file.

@@ -14,12 +14,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // standardOutput is the value of --output-file for standard output.
-const standardOutput = "-"
+const standardOutput = backup.StandardOutput
 
 // Options are the command's flags.
 type Options struct {
@@ -83,12 +84,14 @@ func (o *Options) save(ctx context.Context, op *operation.Operation, path string
 	if len(problems) > 0 {
 		return cli.Preflight(problems)
 	}
-	b := &download{cluster: op.ControlPlane.File.Cluster.Name, from: source, path: path, stdout: report.Unfiltered(o.Out)}
-	return op.RunReadOnly(ctx, []step.Step{b.step("Take a backup", op.Settings)}, func(result step.Result) {
+	b := &backup.Download{
+		Cluster: op.ControlPlane.File.Cluster.Name, From: source, Path: path, Stdout: report.Unfiltered(o.Out),
+	}
+	return op.RunReadOnly(ctx, []step.Step{b.Step("Take a backup", op.Settings)}, func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut
 		}
-		b.summary(out, result, o.WithClusterFlags(commandName+" verify "+shell.Word(path)))
+		summary(out, b, result, o.WithClusterFlags(commandName+" verify "+shell.Word(path)))
 	})
 }

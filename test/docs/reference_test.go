@@ -18,6 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
 	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
 	"github.com/kubectl-ha/kubectl-ha/plugins/haupdate"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
@@ -29,7 +30,7 @@ func commands() []*cobra.Command {
 	streams := genericiooptions.NewTestIOStreamsDiscard()
 	return []*cobra.Command{
 		hainit.New(streams), hajoin.New(streams), haeject.New(streams), haupdate.New(streams), hastatus.New(streams),
-		habackup.New(streams), harecover.New(streams, nil), etcdmembers.New(streams),
+		habackup.New(streams), harecover.New(streams, nil), hareset.New(streams), etcdmembers.New(streams),
 	}
 }
 

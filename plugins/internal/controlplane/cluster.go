@@ -94,12 +94,17 @@ func (cp *ControlPlane) checkAddress(lb *config.LoadBalancer) error {
 	case external == "" && len(cp.Controllers()) == 1 && len(cp.Unreachable()) > 0 && cp.Seed.Config != nil:
 		return fmt.Errorf("it doesn't use the load balancer %s, and no other controller is reachable, so it may belong to "+
 			"another cluster: correct its entry, or use a cluster file with only this host", lb.Address)
-	case external == "" || config.SameAddress(external, lb.Address) || lb.HasHost(external) || cp.HasAddress(external):
+	case external == "" || cp.IsAt(external, lb):
 		return nil
 	}
 	return fmt.Errorf("%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to another "+
 		"cluster: correct one of them. To change the address, list the load balancer with the old one as a host",
 		k0s.ConfigPath, external, lb.Address)
+}
+
+// IsAt reports whether an address belongs to the load balancer, to one of its hosts, or to a controller.
+func (cp *ControlPlane) IsAt(address string, lb *config.LoadBalancer) bool {
+	return config.SameAddress(address, lb.Address) || lb.HasHost(address) || cp.HasAddress(address)
 }
 
 // EndRecovery deletes the notes of a recovery or restore. Call it once all controllers work, because then there's

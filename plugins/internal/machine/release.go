@@ -197,15 +197,19 @@ func (r *Release) checkVersions(hosts []*Machine) []error {
 	return problems
 }
 
-// findInstallPaths chooses where each new host gets its k0s binary: k0sInstallPath, or else the first of k0s's default
-// paths that can be written.
+// InstallPaths returns where a host can get its k0s binary: k0sInstallPath, or else k0s's default paths.
+func InstallPaths(h *config.HostEntry) []string {
+	if h.K0sInstallPath != "" {
+		return []string{h.K0sInstallPath}
+	}
+	return []string{k0s.DefaultBinary, k0s.ReadOnlyBinary}
+}
+
+// findInstallPaths chooses where each new host gets its k0s binary: the first of InstallPaths that can be written.
 func (r *Release) findInstallPaths(ctx context.Context) []error {
 	hosts := r.lacking()
 	return Problems(Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
-		paths := []string{k0s.DefaultBinary, k0s.ReadOnlyBinary}
-		if m.Entry.K0sInstallPath != "" {
-			paths = []string{m.Entry.K0sInstallPath}
-		}
+		paths := InstallPaths(m.Entry)
 		// If a folder doesn't exist yet, it's created in the first one above it that does.
 		out, err := m.Conn.Output(ctx, shell.Format(`for file in %s; do
 	folder=${file%%/*}

@@ -86,7 +86,7 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 	if data {
 		line.Update("resetting k0s")
 		if err := m.K0s.Reset(ctx); err != nil {
-			return fmt.Errorf("%w: reset it manually and rerun the command, or use --keep-data", m.At(err))
+			return fmt.Errorf("%w: reset it manually and rerun the command", m.At(err))
 		}
 		m.Facts.Services[m.ServiceName()] = "absent"
 		// `k0s reset` starts containerd, which creates /etc/cni.

@@ -247,7 +247,11 @@ func (a *access) grant(ctx context.Context, h *loadbalancer.HAProxyMachine, key 
 			return fmt.Errorf("writing %s: %w", sudoersPath, err)
 		}
 	}
-	after := authorize(a.keys, a.keyLine(key))
+	return a.writeKeys(ctx, h, authorize(a.keys, a.keyLine(key)))
+}
+
+// writeKeys replaces the content of the user's authorized_keys.
+func (a *access) writeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, after []byte) error {
 	if bytes.Equal(a.keys, after) {
 		return nil
 	}

@@ -1,0 +1,36 @@
+package haproxy
+
+import "testing"
+
+func TestPlanRemovalRestoresTheFile(t *testing.T) {
+	const base = "global\n    daemon\n\ndefaults\n    mode http\n"
+	const site = "listen web\n    bind :80\n"
+	block := Render(Spec{Name: "control-plane"}.WithDefaults(), NewSlots(nil, 1))
+	for name, c := range map[string]struct {
+		before string
+		others Others
+		idle   bool
+	}{
+		"no file":              {idle: true},
+		"the package's file":   {before: base, idle: true},
+		"another site":         {before: base + site},
+		"CRLF":                 {before: string(toCRLF([]byte(base + site)))},
+		"site in another file": {before: base, others: Others{After: []File{{Path: "/web.cfg", Content: []byte(site)}}}},
+	} {
+		with, err := ReplaceBlock([]byte(c.before), block)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, cur := range []*Current{
+			{Config: with, Others: c.others},
+			{Config: []byte(c.before), Others: c.others, Unconfirmed: true}, // interrupted before the reload
+		} {
+			if got, err := PlanRemoval(cur); err != nil || got == nil || string(got.Config) != c.before || got.Idle != c.idle {
+				t.Errorf("%s: got %+v, %v", name, got, err)
+			}
+		}
+		if got, err := PlanRemoval(&Current{Config: []byte(c.before)}); err != nil || got != nil {
+			t.Errorf("%s, without a block: got %+v, %v", name, got, err)
+		}
+	}
+}

@@ -1,0 +1,152 @@
+package hareset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// reset is what a run removes.
+type reset struct {
+	name                 string             // of the cluster
+	controllers, workers []*machine.Machine // that are reachable, also if they're out of service
+	unreachable          []error            // one for each host and load balancer
+	unlisted             []string           // Nodes that aren't in the cluster file
+	backup               lastBackup
+}
+
+func (r *reset) hosts() []*machine.Machine { return slices.Concat(r.controllers, r.workers) }
+
+// plan finds out what there is to remove, and returns the reasons against it. It changes nothing.
+func plan(ctx context.Context, op *operation.Operation, skipBackup bool, now time.Time) (*reset, []error) {
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	r := &reset{
+		name: cp.File.Cluster.Name, controllers: cp.Machines(), unreachable: lb.Problems(),
+		workers: machine.Filter(op.Workers, func(m *machine.Machine) bool { return m.Inspected }),
+	}
+	lost := slices.Concat(controlplane.Machines(cp.Unreachable()), machine.Unreachable(op.Workers))
+	for _, m := range lost {
+		r.unreachable = append(r.unreachable, m.Problem)
+	}
+	if len(r.controllers) == 0 { // then nothing shows which cluster the other hosts belong to
+		return r, cp.Problems()
+	}
+	r.unlisted = unlistedNodes(op.Snapshot.Objects.Nodes, slices.Concat(r.hosts(), lost))
+
+	found, err := observeBackups(ctx, op, r)
+	if err != nil {
+		return r, machine.Problems(err)
+	}
+	// Once the controllers are reset, only their backup says which CA the cluster had.
+	ca := cmp.Or(cp.CA(), found.earlier.ca)
+	problems := slices.Concat(cp.CheckHosts(lb.Config), checkName(ctx, cp), checkMembers(op),
+		lb.CheckOwner(ctx, cp.Addresses(), ca))
+	for _, m := range r.hosts() {
+		err := cmp.Or(checkInstallation(m), checkWorker(m, ca, cp))
+		problems = append(problems, machine.Problems(m.At(err))...)
+	}
+	r.backup, err = found.choose(skipBackup, now)
+	return r, append(problems, machine.Problems(err)...)
+}
+
+// checkName returns an error if the running cluster has another name than the one that the user has to type.
+func checkName(ctx context.Context, cp *controlplane.ControlPlane) []error {
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	k, err := cp.API(ctx)
+	if err != nil || !cp.Seed.Seen.Serving() {
+		return nil // the other checks don't need the API
+	}
+	text, _ := k.Note(ctx) // without a valid ConfigMap, the cluster has no name
+	saved, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text))
+	own, _ := cp.File.Portable(nil, "")
+	if err != nil || saved.Cluster.Name == own.Name {
+		return nil
+	}
+	return []error{cp.Seed.At(fmt.Errorf("it belongs to the cluster %q, not to %q: correct the hosts or metadata.name "+
+		"in the cluster file", saved.Cluster.Name, own.Name))}
+}
+
+// checkMembers returns an error for each etcd member that isn't in the cluster file. Its host would keep the cluster's
+// keys and data, and the file may describe another cluster.
+func checkMembers(op *operation.Operation) []error {
+	var problems []error
+	listed := slices.Concat(op.ControlPlane.Controllers(), op.ControlPlane.Unreachable())
+	for _, member := range op.Snapshot.Etcd.Members {
+		if !slices.ContainsFunc(listed, func(m *controlplane.Controller) bool { return m.Runs(member) }) {
+			problems = append(problems, fmt.Errorf("the etcd member %s isn't in the cluster file: check that it's the "+
+				"right file, and add that host", member))
+		}
+	}
+	return problems
+}
+
+// kubeletPort is a port that every Node listens on, in any distribution of Kubernetes.
+const kubeletPort = 10250
+
+// checkInstallation returns an error if the host has another Kubernetes than its entry describes. Then its cluster is
+// unknown.
+func checkInstallation(m *machine.Machine) error {
+	service := k0s.Status{Args: m.Facts.K0sArgs}
+	dataDir := path.Clean(cmp.Or(service.DataDir(), k0s.DefaultDataDir))
+	_, runsKubelet := m.Facts.ListeningTCP[kubeletPort]
+	otherRole := func(name string) bool {
+		state := m.Facts.Services[name]
+		return name != m.ServiceName() && state != "" && state != "absent"
+	}
+	switch {
+	case otherRole(k0s.ControllerService), otherRole(k0s.WorkerService), m.Facts.EtcdData && !m.Entry.IsController():
+		return fmt.Errorf("k0s has another role there than %s, so it may belong to another cluster: correct the cluster "+
+			"file", m.Entry.Role)
+	case len(service.Args) > 0 && dataDir != m.Entry.DataDirOrDefault():
+		return fmt.Errorf("k0s has its data in %s, so it may belong to another cluster: correct dataDir in the cluster "+
+			"file", dataDir)
+	case runsKubelet && !m.Installed():
+		return errors.New("it runs a kubelet without k0s, so it belongs to another cluster: correct the cluster file")
+	case m.BelongsToCluster() && m.Facts.K0sPath == "":
+		return errors.New("it has k0s's data, but no k0s binary to reset it with: install k0s, or set k0sInstallPath")
+	}
+	return nil
+}
+
+// checkWorker returns an error if the host is a worker of another cluster than the one with this CA. The CA isn't
+// enough, because a cluster that was restored from a backup of this one has it, too.
+func checkWorker(m *machine.Machine, ca string, cp *controlplane.ControlPlane) error {
+	lb := cp.File.LoadBalancer
+	server, _ := kube.ServerHost(m.APIServer)
+	switch {
+	case m.Entry.IsController() || m.New:
+		return nil
+	case ca == "":
+		return fmt.Errorf("it's a worker of the cluster at %s, and neither a controller nor a backup in this directory "+
+			"shows that this is the same one: if it is, run this on it: %s", m.APIServer, machine.CleanCommand(m.Entry))
+	case m.CA != ca || !lb.Internal() && !cp.IsAt(server, lb):
+		return fmt.Errorf("it belongs to another cluster (%s): remove it from the cluster file", m.APIServer)
+	}
+	return nil
+}
+
+// unlistedNodes returns the names of the Nodes that belong to none of the hosts.
+func unlistedNodes(nodes []kube.Node, hosts []*machine.Machine) []string {
+	var names []string
+	for _, n := range nodes {
+		owns := func(m *machine.Machine) bool {
+			return machine.IsNodeOf(n, m.Entry) || m.Inspected && m.Node([]kube.Node{n}) != nil
+		}
+		if !slices.ContainsFunc(hosts, owns) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}

@@ -1,0 +1,153 @@
+package hareset
+
+import (
+	"bytes"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/test/golden"
+)
+
+const (
+	cp1, cp2, cp3 = "10.10.0.2", "10.10.1.2", "10.10.2.2"
+	w1, lb1       = "10.10.20.2", "10.10.4.10"
+	server        = "https://" + lb1 + ":6443"
+)
+
+// world is a cluster with one controller and a worker. The other controllers in its file are new.
+type world struct {
+	*machinetest.World
+	etcd *etcdtest.Cluster
+}
+
+func newWorld(t *testing.T) *world {
+	t.Helper()
+	w := &world{machinetest.New(t, machinetest.ClusterFile), etcdtest.New(etcdtest.Member(1, "cp1", cp1))}
+	w.ControlPlane(cp1)
+	w.JoinWorker(w1, server, machinetest.CA)
+	w.Hosts[w1].State.K0sPath = k0s.DefaultBinary
+	w.configure("control-plane", machinetest.CA, cp1)
+	return w
+}
+
+// configure gives the load balancer a managed block. Without a CA, its health checks need no certificate.
+func (w *world) configure(name, ca string, servers ...string) {
+	spec := haproxy.Spec{Name: name, Check: haproxy.CheckTLS}
+	files := w.Hosts[lb1].Files
+	clear(files)
+	if ca != "" {
+		spec.Check, spec.CAFile, spec.ClientFile = haproxy.CheckReadyz, haproxy.DefaultCAFile, haproxy.DefaultClientFile
+		files[haproxy.DefaultCAFile], files[haproxy.DefaultClientFile] = ca, ""
+	}
+	var list []haproxy.BackendServer
+	for _, address := range servers {
+		list = append(list, haproxy.BackendServer{Name: address, Address: netip.MustParseAddr(address), Active: true})
+	}
+	files[haproxy.DefaultConfigPath] = string(haproxy.Render(spec.WithDefaults(), haproxy.NewSlots(list, 1)))
+}
+
+func (w *world) connect(t *testing.T) *operation.Operation {
+	t.Helper()
+	client, dynamic := kubetest.New()
+	return operationtest.New(t, w.World, w.etcd, &kube.Cluster{Client: client, Dynamic: dynamic})
+}
+
+func TestPlanRefusesOtherClusters(t *testing.T) {
+	const stranger = "10.10.9.9"
+	for name, c := range map[string]struct {
+		change func(w *world)
+		want   []string
+	}{
+		"its own hosts": {func(*world) {}, nil},
+		"controller at another address": {func(w *world) {
+			w.Hosts[cp1].Files[k0s.ConfigPath] = "spec: {api: {externalAddress: " + stranger + "}}"
+		}, []string{"externalAddress is " + stranger}},
+		"member that isn't in the file": {func(w *world) {
+			w.etcd = etcdtest.New(etcdtest.Member(1, "cp1", cp1), etcdtest.Member(2, "other", stranger))
+		}, []string{"isn't in the cluster file"}},
+		"worker with another CA": {func(w *world) { w.JoinWorker(w1, server, machinetest.OtherCA) },
+			[]string{w1 + ":22: it belongs to another cluster"}},
+		"worker of a restored copy": {func(w *world) { w.JoinWorker(w1, "https://"+stranger+":6443", machinetest.CA) },
+			[]string{w1 + ":22: it belongs to another cluster"}},
+		"worker without controllers": {func(w *world) {
+			w.Hosts[cp1] = machinetest.NewConn(t, w.File.Cluster.Hosts[0].Conn, "cp1", cp1)
+		}, []string{"neither a controller nor a backup"}},
+		"stopped worker as a controller": {func(w *world) { w.Hosts[cp2].State.Services[k0s.WorkerService] = "inactive" },
+			[]string{cp2 + ":22: k0s has another role"}},
+		"etcd data on a worker": {func(w *world) { w.Hosts[w1].State.EtcdData = true }, []string{"k0s has another role"}},
+		"another data directory": {func(w *world) {
+			w.Hosts[cp2].State.K0sArgs = []string{"k0s", "controller", "--data-dir=/data"}
+		}, []string{"k0s has its data in /data"}},
+		"another Kubernetes": {func(w *world) { w.Hosts[cp3].State.ListeningTCP[kubeletPort] = "kubelet" },
+			[]string{"kubelet without k0s"}},
+		"block with another name": {func(w *world) { w.configure("other", machinetest.CA, cp1) },
+			[]string{`for the load balancer "other"`}},
+		"block with another CA": {func(w *world) { w.configure("control-plane", machinetest.OtherCA, cp1) },
+			[]string{"uses another CA"}},
+		"block of a restored copy": {func(w *world) { w.configure("control-plane", machinetest.CA, stranger) },
+			[]string{"has the server " + stranger}},
+		"block with an outdated server": {func(w *world) { w.configure("control-plane", machinetest.CA, cp1, stranger) }, nil},
+		"block without a CA":            {func(w *world) { w.configure("control-plane", "", cp1) }, nil},
+		"other block without a CA": {func(w *world) { w.configure("control-plane", "", cp1, stranger) },
+			[]string{"has the server " + stranger}},
+		"only another CA": {func(w *world) {
+			w.configure("control-plane", machinetest.OtherCA)
+			delete(w.Hosts[lb1].Files, haproxy.DefaultConfigPath)
+		}, []string{"isn't this cluster's CA"}},
+		"another virtual address": {func(w *world) {
+			instance := keepalived.Instance{Address: netip.MustParsePrefix(stranger + "/16"), Source: netip.MustParseAddr(lb1)}
+			w.Hosts[lb1].Files[keepalived.IncludedPath] = string(instance.Config())
+		}, []string{"assigns " + stranger}},
+		"no reachable controller": {func(w *world) {
+			for _, address := range []string{cp1, cp2, cp3} {
+				delete(w.Hosts, address)
+			}
+		}, []string{cp1, cp2, cp3}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			c.change(w)
+			_, problems := plan(t.Context(), w.connect(t), false, time.Now())
+			machinetest.ExpectProblems(t, problems, c.want...)
+		})
+	}
+}
+
+func TestUnreachableHostsAreNamed(t *testing.T) {
+	w := newWorld(t)
+	for _, address := range []string{cp3, w1, lb1} {
+		delete(w.Hosts, address)
+	}
+	r, problems := plan(t.Context(), w.connect(t), false, time.Now())
+	machinetest.ExpectProblems(t, problems)
+	machinetest.ExpectProblems(t, r.unreachable, lb1, cp3, w1)
+	if err := r.unfinished(); cli.ExitCode(err) != cli.ExitRetry || !strings.Contains(err.Error(), w1) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestOrderAndOutput(t *testing.T) {
+	op := newWorld(t).connect(t)
+	op.Options.File = "cluster.yaml"
+	r, _ := plan(t.Context(), op, false, time.Now())
+	steptest.Order(t, steps(op, r), "backup", "stop", "revoke-syncer", "release-address", "remove-block",
+		"remove-certificate", "reset-workers", "delete-backups", "reset", "uninstall")
+	var out bytes.Buffer
+	r.announce(&out, op.LoadBalancer)
+	r.summary(&out, op.Options, step.Result{Changed: 1, Elapsed: time.Second})
+	golden.Compare(t, "output", out.String())
+}

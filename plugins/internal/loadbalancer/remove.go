@@ -1,0 +1,132 @@
+package loadbalancer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"path"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Where returns the name of the connection to the host, which may be unreachable.
+func (h *HAProxyMachine) Where() string { return h.Entry.Conn.String() }
+
+// CheckOwner returns an error for each host on which kubectl-ha's configuration is for another cluster. controllers are
+// all addresses of this cluster's controllers. ca is the fingerprint of its CA, or empty if that's unknown.
+func (lb *LoadBalancer) CheckOwner(ctx context.Context, controllers []netip.Addr, ca string) []error {
+	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
+		if err := unlessAbsent(err); err != nil {
+			return err
+		}
+		address := keepalived.Address(text)
+		if address.IsValid() && !config.SameAddress(address.String(), lb.Config.Address) {
+			return fmt.Errorf("%s assigns %s, which isn't this cluster's address: correct the cluster file",
+				keepalived.IncludedPath, address)
+		}
+		if _, found, err := haproxy.FindBlock(h.cfg); err != nil || found {
+			return cmp.Or(err, h.checkBlock(lb.Config.Name, controllers, ca))
+		}
+		loaded, err := h.findConfig(ctx, "")
+		switch {
+		case err != nil:
+			return err
+		case loaded != "":
+			return fmt.Errorf("the kubectl-ha block is in %s, not in %s, so it may belong to another cluster: correct "+
+				"the cluster file", loaded, lb.Config.ConfigPath)
+		case h.issuer != "" && h.issuer != ca:
+			return fmt.Errorf("%s isn't this cluster's CA: correct the cluster file, or delete that file if no cluster "+
+				"uses it", haproxy.DefaultCAFile)
+		}
+		return nil
+	}))
+}
+
+// checkBlock returns an error unless the managed block is for the cluster with these controllers and this CA. The CA
+// isn't enough, because a cluster that was restored from a backup of this one has it, too.
+func (h *HAProxyMachine) checkBlock(name string, controllers []netip.Addr, ca string) error {
+	const fix = "so it may belong to another cluster: correct the cluster file"
+	block := h.block()
+	if block == nil {
+		return errors.New("its kubectl-ha block can't be read, so it's unknown which cluster it's for: delete it manually")
+	}
+	servers := machine.Filter(block.Slots, haproxy.Slot.Used)
+	others := machine.Filter(servers, func(s haproxy.Slot) bool { return !slices.Contains(controllers, s.Address) })
+	certified := block.Spec.CAFile != "" && ca != "" && h.issuer != ""
+	switch {
+	case block.Spec.Name != name:
+		return fmt.Errorf("its kubectl-ha block is for the load balancer %q, not %q, %s", block.Spec.Name, name, fix)
+	case certified && h.issuer != ca:
+		return fmt.Errorf("its kubectl-ha block uses another CA, %s", fix)
+	case len(others) > 0 && (!certified || len(others) == len(servers)):
+		return fmt.Errorf("its kubectl-ha block has the server %s, which isn't one of the controllers, %s",
+			others[0].Address, fix)
+	}
+	return nil
+}
+
+// ReleaseAddress removes keepalived's configuration for the virtual address. The user's own instances keep running.
+func ReleaseAddress(title string, lb *LoadBalancer) step.Step {
+	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
+		Hosts: lb.Hosts,
+		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
+			// The script deletes StatePath last, so that file shows that it was interrupted.
+			found, err := machine.Existing(ctx, h.Conn, keepalived.IncludedPath, keepalived.StatePath)
+			return machine.Removals(found), err
+		},
+		Run: func(ctx context.Context, h *HAProxyMachine) error { return h.Conn.Script(ctx, keepalived.Remove()) },
+	}.Step("release-address", title, lb.Settings))
+}
+
+// RemoveBlock removes the managed block from HAProxy's file. If HAProxy serves nothing else, it stops and disables it.
+func RemoveBlock(title string, lb *LoadBalancer) step.Step {
+	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
+		Hosts: machine.Filter(lb.Hosts, (*HAProxyMachine).installed),
+		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
+			current, err := lb.client(h, h.certified).Current(ctx)
+			if err != nil {
+				return nil, err
+			}
+			plan, err := haproxy.PlanRemoval(current)
+			if err != nil || plan == nil {
+				return nil, err
+			}
+			then := "reload HAProxy"
+			if plan.Idle {
+				then = "stop and disable HAProxy, which serves nothing else"
+			}
+			return []string{"remove the kubectl-ha block from " + current.Path, then}, nil
+		},
+		Run: func(ctx context.Context, h *HAProxyMachine) error {
+			return lb.client(h, h.certified).RemoveBlock(ctx, func(ctx context.Context) error {
+				service := h.Conn.Service("haproxy")
+				return errors.Join(service.Disable(ctx), service.Stop(ctx))
+			})
+		},
+	}.Step("remove-block", title, lb.Settings))
+}
+
+// RemoveFiles removes the folder with the certificate of HAProxy's health checks, and the log of reboots.
+func RemoveFiles(title string, lb *LoadBalancer) step.Step {
+	files := []string{machine.RunLog, path.Dir(haproxy.DefaultCAFile)}
+	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
+		Hosts: lb.Hosts,
+		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
+			found, err := machine.Existing(ctx, h.Conn, files...)
+			return machine.Removals(found), err
+		},
+		Run: func(ctx context.Context, h *HAProxyMachine) error {
+			_, err := h.Conn.Output(ctx, shell.Format("rm -rf -- %s", files), nil)
+			return err
+		},
+	}.Step("remove-certificate", title, lb.Settings))
+}

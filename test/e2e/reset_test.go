@@ -1,0 +1,188 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
+
+const (
+	haReset   = "../../bin/kubectl-ha_reset"
+	confirmed = "--delete-cluster=lab"
+	// firstBackup is the backup of the first run in a folder.
+	firstBackup = "k0s-backup-lab-before-reset-1.tar.gz"
+)
+
+// reset runs ha-reset with the site's cluster file, and checks the exit code.
+func (s *site) reset(code int, args ...string) result {
+	s.t.Helper()
+	r := s.run(s.t.Context(), haReset, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
+	s.t.Logf("ha-reset %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
+		r.stderr, r.stdout)
+	if r.code != code {
+		s.t.Fatalf("exit code %d, want %d", r.code, code)
+	}
+	return r
+}
+
+// checkUninstalled checks that the hosts have nothing of k0s and kubectl-ha.
+func (s *site) checkUninstalled(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		s.checkClean(name)
+		found := s.sh(name, `find /etc /usr/local /var/lib /var/log -name '*kubectl-ha*' -o -name 'k0s' -type f; `+
+			`pgrep -al 'containerd|kubelet|konnectivity|ha-syncer|pause'; ss -Hltn | grep -E ':(6443|8132|9443) ' || true`)
+		if found != "" {
+			s.t.Errorf("leftovers on %s:\n%s", name, found)
+		}
+	}
+}
+
+// lastBackups returns the contents of the backups that ha-reset has written, including partial ones.
+func (s *site) lastBackups() map[string][]byte {
+	s.t.Helper()
+	paths, err := filepath.Glob(s.path("*before-reset*"))
+	s.must(err)
+	contents := map[string][]byte{}
+	for _, path := range paths {
+		contents[path], err = os.ReadFile(path)
+		s.must(err)
+	}
+	return contents
+}
+
+// TestReset deletes a cluster while a controller and a worker are down, and again when they're back. Then it restores
+// the last backup on the same hosts.
+func TestReset(t *testing.T) {
+	const lostWorker = "worker-1"
+	s := newSite(t, "guide", lostWorker)
+	s.write(clusterFile{members: append(controller(guide...), worker(lostWorker)...)})
+	s.mustInit()
+	marker := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: "marker"}}
+	_, err := s.api().Client.CoreV1().ConfigMaps("default").Create(t.Context(), marker, metav1.CreateOptions{})
+	s.must(err)
+
+	s.says(s.reset(3, "--yes"), confirmed)
+	s.says(s.reset(0, "--dry-run"), firstBackup, "stop and disable HAProxy", "/usr/local/bin/k0s")
+	s.checkControlPlane(3)
+	if len(s.lastBackups()) > 0 {
+		t.Error("a dry run has written a backup")
+	}
+
+	lost := []string{guide[2], lostWorker}
+	for _, name := range lost {
+		s.sh(name, "sync")
+		s.must(s.host(name).Kill(t.Context()))
+	}
+	s.says(s.reset(4, confirmed), "couldn't reset 2 hosts", s.target(lost[0]), s.target(lost[1]))
+	s.checkUninstalled(guide[0], guide[1], loadBalancer)
+	s.sh(loadBalancer, "! systemctl is-active haproxy && ! systemctl is-enabled haproxy && ! dpkg -V haproxy | grep .cfg")
+	taken := s.lastBackups()
+	s.must(s.host(lost[0]).Start(t.Context()))
+	s.says(s.reset(4, confirmed), "couldn't reset 1 host", firstBackup)
+	s.must(s.host(lost[1]).Start(t.Context())) // now only the backup shows that it belongs to this cluster
+	s.reset(0, confirmed)
+	s.checkUninstalled(lost...)
+	s.says(s.reset(0, confirmed), "Nothing changed")
+	path := s.path(firstBackup)
+	if now := s.lastBackups(); len(now) != 1 || !bytes.Equal(now[path], taken[path]) {
+		t.Errorf("the backup has changed, or there are others: %d files", len(now))
+	}
+
+	s.putHostFiles()
+	s.recover(0, "--yes", "--from-backup", firstBackup)
+	_, err = s.api().Client.CoreV1().ConfigMaps("default").Get(t.Context(), marker.Name, metav1.GetOptions{})
+	s.must(err)
+}
+
+// TestResetKilledAtAnyStep deletes a cluster that has everything, from load balancers that serve something else, too.
+func TestResetKilledAtAnyStep(t *testing.T) {
+	hosts, balancers := []string{guide[0], "worker-1"}, []string{loadBalancer, secondBalancer}
+	s := newSite(t, hosts[0], hosts[1], loadBalancer+":haproxy", secondBalancer+":haproxy")
+	s.sh(loadBalancer, `printf 'frontend web\n    bind :8080\n    http-request return status 200\n' `+
+		`>>/etc/haproxy/haproxy.cfg && systemctl enable --now haproxy && systemctl reload haproxy`)
+	const files = "cat /etc/haproxy/haproxy.cfg /root/.ssh/authorized_keys /home/ops/.ssh/authorized_keys; ls /etc/sudoers.d"
+	before := s.sh(loadBalancer, files)
+	s.sh(hosts[0], "mkdir -p /etc/k0s && touch /etc/k0s/mine")
+	file := clusterFile{
+		members: append(controllerWorker(hosts[0]), worker(hosts[1])...), balancers: balancers, lbUser: "ops",
+		address: s.virtualAddress(), more: []string{s.askForSyncer("")},
+	}
+	file.members[0].more = []string{"environment: {PROXY: hunter2}"}
+	s.write(file)
+	s.mustInit()
+	s.backup(0, "schedule", "--every", "6h")
+
+	if r := s.killedEverywhere(haReset, nil, confirmed); r.code != 0 {
+		t.Fatal("ha-reset failed")
+	}
+	s.checkUninstalled(append(hosts, balancers...)...)
+	backups := s.lastBackups()
+	for path := range backups {
+		s.checkBackup(path)
+	}
+	if len(backups) == 0 {
+		t.Error("there's no backup")
+	}
+	if after := s.sh(loadBalancer, files); after != before {
+		t.Errorf("the load balancer had\n%s\nand now has\n%s", before, after)
+	}
+	s.sh(loadBalancer, "curl -fsS http://localhost:8080")
+	s.sh(hosts[0], "test -e /etc/k0s/mine")
+	for _, name := range balancers {
+		s.sh(name, "! systemctl is-active keepalived && ! ip -o addr | grep -wF "+s.virtualAddress())
+	}
+
+	s.putHostFiles()
+	s.must(os.Remove(s.path("kubeconfig")))
+	s.mustInit()
+	s.checkNodes(hosts...)
+}
+
+// TestResetSparesOtherClusters has cluster files that list hosts of a second cluster.
+func TestResetSparesOtherClusters(t *testing.T) {
+	const ours, theirs, theirWorker = "cp4", "cp5", "worker-1"
+	s := newSite(t, ours, theirs, theirWorker, loadBalancer+":haproxy", secondBalancer+":haproxy")
+	other := &site{Lab: s.Lab, t: t, dir: t.TempDir()}
+	other.write(clusterFile{members: append(controller(theirs), worker(theirWorker)...), balancers: []string{secondBalancer}})
+	other.mustInit()
+	own := clusterFile{members: controller(ours)}
+	s.write(own)
+	s.mustInit()
+	config := s.sh(secondBalancer, "cat /etc/haproxy/haproxy.cfg")
+
+	refuses := func(file clusterFile, says string) {
+		s.write(file)
+		s.says(s.reset(3, confirmed, "--skip-backup"), says)
+	}
+	address := s.host(loadBalancer).Address().String()
+	refuses(clusterFile{members: controller(ours, theirs)}, "different cluster")
+	refuses(clusterFile{members: controller(theirs)}, "may belong to another cluster")
+	refuses(clusterFile{members: append(controller(ours), worker(theirWorker)...)}, "belongs to another cluster")
+	refuses(clusterFile{members: own.members, balancers: []string{loadBalancer, secondBalancer}, address: address},
+		"uses another CA")
+	s.write(own)
+	s.editFile("name: lab", "name: test")
+	s.says(s.reset(3, "--delete-cluster=test"), `belongs to the cluster "lab"`)
+
+	s.write(own)
+	s.sh(ours, "systemctl stop k0scontroller")
+	s.says(s.reset(3, confirmed), "can't take a backup", "--skip-backup")
+	s.reset(0, confirmed, "--skip-backup")
+	s.checkUninstalled(ours, loadBalancer)
+	refuses(clusterFile{members: append(controller(ours), worker(theirWorker)...)}, "neither a controller nor a backup")
+	refuses(clusterFile{members: own.members, balancers: []string{secondBalancer}}, "isn't one of the controllers")
+
+	other.checkNodes(theirWorker)
+	if s.sh(secondBalancer, "cat /etc/haproxy/haproxy.cfg") != config {
+		t.Error("the other cluster's HAProxy has changed")
+	}
+}

@@ -10,36 +10,37 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Addition is a cluster file with a new controller.
+// Addition is a cluster file with a new host.
 type Addition struct {
 	Data  []byte // the whole file
 	Entry string // the new entry, to show it to the user
-	// LeftOut lists fields of the other controllers that the new one doesn't have, because they're different for each
+	// LeftOut lists fields of the other hosts that the new one doesn't have, because they're different for each
 	// host.
 	LeftOut []string
 }
 
-// AddController adds the host [USER@]HOST[:PORT] to a cluster file's content, after the last controller. If the role is
-// empty, it uses the first controller's. The new entry has the same settings as the other controllers with that role.
-// If AddController can't add the entry without changing other parts of the file, it returns an error.
-func AddController(name string, data []byte, target string, role Role) (*Addition, error) {
+// AddHost adds the host [USER@]HOST[:PORT] to a cluster file's content: a controller after the last controller, and a
+// worker at the end. If the role is empty, it uses the first controller's. The new entry has the same settings as the
+// other hosts with that role. If AddHost can't add the entry without changing other parts of the file, it returns an
+// error.
+func AddHost(name string, data []byte, target string, role Role) (*Addition, error) {
 	s, err := sourceOf(name)
 	if err != nil {
 		return nil, err
 	}
-	return s.AddController(data, target, role)
+	return s.AddHost(data, target, role)
 }
 
-// AddController is like the function AddController, but uses the given Source.
-func (s Source) AddController(data []byte, target string, role Role) (*Addition, error) {
-	added, err := s.addController(data, target, role)
+// AddHost is like the function AddHost, but uses the given Source.
+func (s Source) AddHost(data []byte, target string, role Role) (*Addition, error) {
+	added, err := s.addHost(data, target, role)
 	if err != nil {
 		return nil, fmt.Errorf("adding the host %q to the cluster file: %w", target, err)
 	}
 	return added, nil
 }
 
-func (s Source) addController(data []byte, target string, role Role) (*Addition, error) {
+func (s Source) addHost(data []byte, target string, role Role) (*Addition, error) {
 	ssh, err := parseTarget(target)
 	if err != nil {
 		return nil, err
@@ -62,7 +63,7 @@ func (s Source) addController(data []byte, target string, role Role) (*Addition,
 	}
 	last := 0
 	for i, h := range all {
-		if h.IsController() {
+		if h.IsController() || role == RoleWorker {
 			last = i
 		}
 	}

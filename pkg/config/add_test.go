@@ -15,7 +15,7 @@ import (
 // addTo adds a host, and checks that nothing else in the file changed.
 func addTo(t *testing.T, data []byte, target string, role Role) *Addition {
 	t.Helper()
-	added, err := source("cluster.yaml").AddController(data, target, role)
+	added, err := source("cluster.yaml").AddHost(data, target, role)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func checkAdded(t *testing.T, before, after []byte) {
 	t.Fatalf("there's more than one insertion:\n%s\nbecame\n%s", before, after)
 }
 
-func TestAddController(t *testing.T) {
+func TestAddHost(t *testing.T) {
 	for path, data := range readTestdata(t, "testdata/add/*.yaml") {
 		t.Run(filepath.Base(path), func(t *testing.T) {
 			added := addTo(t, data, "10.10.9.2", "")
@@ -63,7 +63,7 @@ func TestAddController(t *testing.T) {
 	}
 }
 
-func TestAddControllerKeepsLineBreaks(t *testing.T) {
+func TestAddHostKeepsLineBreaks(t *testing.T) {
 	for path, data := range readTestdata(t, "testdata/add/*.yaml") {
 		want := addTo(t, data, "10.10.9.2", "").Data
 		windows := bytes.ReplaceAll(data, []byte("\n"), []byte("\r\n"))
@@ -77,7 +77,7 @@ func TestAddControllerKeepsLineBreaks(t *testing.T) {
 	}
 }
 
-func TestAddControllerWithRole(t *testing.T) {
+func TestAddHostWithRole(t *testing.T) {
 	const file = `apiVersion: k0sctl.k0sproject.io/v1beta1
 kind: Cluster
 spec:
@@ -103,6 +103,36 @@ spec:
 	}
 }
 
+func TestAddWorker(t *testing.T) {
+	const file = `apiVersion: k0sctl.k0sproject.io/v1beta1
+kind: Cluster
+spec:
+  hosts:
+    - role: controller+worker
+      noTaints: true
+      ssh: {address: 10.0.0.1}
+      installFlags: [--disable-components, coredns, --profile, small, --labels=etcd=yes]
+      files: [{data: secret, dst: /etc/k0s/encryption.yaml}]
+`
+	added := addTo(t, []byte(file), "10.0.0.2", RoleWorker)
+	if want := "role: worker\nssh: {address: 10.0.0.2}\ninstallFlags: [--profile, small]"; added.Entry != want {
+		t.Errorf("the first worker: got\n%s", added.Entry)
+	}
+	const worker = `    - role: worker
+      ssh: {address: 10.0.0.2, user: ops}
+      installFlags: [--labels=pool=a]
+      files: [{data: hello, dst: /etc/motd}]
+`
+	added = addTo(t, []byte(file+worker), "10.0.0.3", RoleWorker)
+	if want := file + worker + strings.Replace(worker, "10.0.0.2", "10.0.0.3", 1); string(added.Data) != want {
+		t.Errorf("the second worker: got\n%s", added.Data)
+	}
+	args := []string{"k0s", "controller", "--enable-dynamic-config=true", "--profile=small"}
+	if got := SharedFlags(args, new(HostEntry), RoleWorker); !slices.Equal(got, []string{"--profile=small"}) {
+		t.Errorf("from a running controller: got %q", got)
+	}
+}
+
 func TestNewEntryHasTheSharedKubeletArguments(t *testing.T) {
 	const file = `apiVersion: k0sctl.k0sproject.io/v1beta1
 kind: Cluster
@@ -122,7 +152,7 @@ spec:
 	}
 }
 
-func TestAddControllerErrors(t *testing.T) {
+func TestAddHostErrors(t *testing.T) {
 	const head = "apiVersion: k0sctl.k0sproject.io/v1beta1\nkind: Cluster\nspec:\n"
 	for name, c := range map[string]struct{ file, target, want string }{
 		"list in brackets": {
@@ -137,7 +167,7 @@ func TestAddControllerErrors(t *testing.T) {
 		"invalid port":        {head, "10.0.0.1:0", "port 0 is out of range"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := source("cluster.yaml").AddController([]byte(c.file), c.target, "")
+			_, err := source("cluster.yaml").AddHost([]byte(c.file), c.target, "")
 			if err == nil || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %s", err, c.want)
 			}
@@ -202,7 +232,7 @@ func TestReplace(t *testing.T) {
 	}
 }
 
-func FuzzAddController(f *testing.F) {
+func FuzzAddHost(f *testing.F) {
 	addSeeds(f)
 	for _, data := range readTestdata(f, "testdata/add/*.yaml") {
 		f.Add(data)
@@ -210,7 +240,7 @@ func FuzzAddController(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		const target = "root@203.0.113.77:2022"
 		before, err := source("file.yaml").Parse(data)
-		added, addErr := source("file.yaml").AddController(data, target, "")
+		added, addErr := source("file.yaml").AddHost(data, target, "")
 		if addErr != nil {
 			return
 		}
@@ -271,12 +301,12 @@ func TestSharedFlags(t *testing.T) {
 		"k0s controller --labels=topology.kubernetes.io/zone=a --profile x --kubelet-extra-args=--node-ip=10.10.0.2":  "--profile x",
 		"k0s controller --verbose": "--verbose",
 	} {
-		if got := strings.Join(SharedFlags(strings.Fields(line), h), " "); got != want {
+		if got := strings.Join(SharedFlags(strings.Fields(line), h, RoleController), " "); got != want {
 			t.Errorf("%s: got %q", line, got)
 		}
 	}
 	args := []string{"k0s", "controller", "--kubelet-extra-args=--node-ip=10.10.0.2 --v=2 --hostname-override=x --max-pods=50", "--debug"}
-	if got := SharedFlags(args, h); !slices.Equal(got, []string{"--debug", "--kubelet-extra-args=--v=2 --max-pods=50"}) {
+	if got := SharedFlags(args, h, RoleController); !slices.Equal(got, []string{"--debug", "--kubelet-extra-args=--v=2 --max-pods=50"}) {
 		t.Errorf("kubelet arguments: got %q", got)
 	}
 }

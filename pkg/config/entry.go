@@ -25,11 +25,12 @@ func shared() []string {
 		"environment", "uploadBinary", "useExistingK0s", "k0sBinaryPath", "k0sDownloadURL", "k0sInstallPath", "installFlags"}
 }
 
-// newEntry creates the entry of a new controller. It copies the settings from the first host with the same role.
+// newEntry creates the entry of a new host. It copies the settings from the first host with the same role, or else from
+// the first controller.
 func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newHostEntry {
 	first := slices.IndexFunc(hosts, (*HostEntry).IsController)
 	role = cmp.Or(role, hosts[first].Role)
-	model := slices.IndexFunc(hosts, func(h *HostEntry) bool { return h.Role == role })
+	model := slices.IndexFunc(hosts, func(h *HostEntry) bool { return h.Role == role && !h.leave })
 	if model < 0 {
 		model = first
 	}
@@ -44,7 +45,7 @@ func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newH
 		case !field.present():
 			continue
 		case field.name == "files":
-			e.addFiles(hosts, model, field.value)
+			e.addFiles(hosts, model, role, field.value)
 			continue
 		case !slices.Contains(shared(), field.name):
 			if field.name == "hooks" {
@@ -73,7 +74,7 @@ func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newH
 				continue
 			}
 		case "installFlags":
-			if node = e.installFlags(hosts, nodes, model, other); len(node.Content) == 0 {
+			if node = e.installFlags(hosts, nodes, model, role); len(node.Content) == 0 {
 				continue
 			}
 		}
@@ -82,13 +83,15 @@ func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newH
 	return e
 }
 
-// addFiles adds those of the model's files that all controllers have.
-func (e *newHostEntry) addFiles(hosts []*HostEntry, model int, files value) {
+// addFiles adds those of the model's files that all controllers have, or all workers. A worker never gets a
+// controller's files, because they can contain the cluster's keys.
+func (e *newHostEntry) addFiles(hosts []*HostEntry, model int, role Role, files value) {
+	alike := func(h *HostEntry) bool { return h.IsController() == (role != RoleWorker) }
 	list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Style: files.node.Style & yaml.FlowStyle}
 	for i, item := range files.items() {
 		file := hosts[model].Files[i]
-		lacks := func(h *HostEntry) bool { return h.IsController() && !slices.ContainsFunc(h.Files, file.same) }
-		if slices.ContainsFunc(hosts, lacks) {
+		lacks := func(h *HostEntry) bool { return alike(h) && !slices.ContainsFunc(h.Files, file.same) }
+		if !alike(hosts[model]) || slices.ContainsFunc(hosts, lacks) {
 			e.leftOut = append(e.leftOut, "file "+cmp.Or(file.Dst, file.Name, file.DstDir))
 		} else {
 			list.Content = append(list.Content, plainCopy(item.node))
@@ -119,7 +122,8 @@ func address(connection *yaml.Node, ssh *SSH) {
 
 // installFlags returns the flags that all hosts with the model's role have, without those that only apply to a single
 // host.
-func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, model int, other bool) *yaml.Node {
+func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, model int, role Role) *yaml.Node {
+	other := hosts[model].Role != role
 	list := newMapping(0)
 	list.Kind, list.Tag = yaml.SequenceNode, "!!seq"
 	var others [][]flagItem
@@ -144,6 +148,7 @@ func (e *newHostEntry) installFlags(hosts []*HostEntry, nodes []*yaml.Node, mode
 				e.leftOut = append(e.leftOut, "installFlags "+WithKubeletArgs(nil, others...)[0])
 			}
 		case other && (strings.HasPrefix(flag.text, "--enable-worker") || strings.HasPrefix(flag.text, "--no-taints")):
+		case other && role == RoleWorker && !suitsWorkers(flag.text):
 		case !common || isOwn(flag.text, hosts[model]):
 			e.leftOut = append(e.leftOut, "installFlags "+flag.text)
 		default:
@@ -202,9 +207,18 @@ func flagItems(host *yaml.Node) []flagItem {
 	return flags
 }
 
-// SharedFlags returns the flags of a running controller that new controllers need too. It leaves out flags that have
-// their own field, and those that only apply to this host.
-func SharedFlags(args []string, h *HostEntry) []string {
+// suitsWorkers reports whether a controller's flag is right for workers, too. `k0s install worker` rejects most others.
+// Labels and taints would make a worker look like a controller.
+func suitsWorkers(flag string) bool {
+	name, _, _ := strings.Cut(strings.Trim(flag, `"' `), " ")
+	name, _, _ = strings.Cut(name, "=")
+	return slices.Contains([]string{"--profile", "--cri-socket", "--iptables-mode", "--enable-cloud-provider",
+		"--ignore-pre-flight-checks", "--debug", "--verbose"}, name)
+}
+
+// SharedFlags returns the flags of a running controller that a new host with the role needs too. It leaves out flags
+// that have their own field, and those that only apply to this controller.
+func SharedFlags(args []string, h *HostEntry, role Role) []string {
 	kubelet, args := KubeletArgs(args)
 	var shared []string
 	for i := 0; i < len(args); i++ {
@@ -217,7 +231,8 @@ func SharedFlags(args []string, h *HostEntry) []string {
 			flag = args[i-1 : i+1]
 		}
 		name, _, _ := strings.Cut(flag[0], "=")
-		if !slices.Contains(fieldFlags(), name) && !isOwn(strings.Join(flag, " "), h) {
+		suits := role != RoleWorker || suitsWorkers(name)
+		if suits && !slices.Contains(fieldFlags(), name) && !isOwn(strings.Join(flag, " "), h) {
 			shared = append(shared, flag...)
 		}
 	}

@@ -67,6 +67,9 @@ func (o *Options) Complete() error {
 		if err != nil {
 			return err
 		}
+		if !growth.Wanted[0].IsController() {
+			return fmt.Errorf("%s is a worker in %s: remove that entry first, or use another host", o.ReplaceWith, o.File)
+		}
 		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
 	}
 	o.UseDrainOptions(&o.DrainFlags)

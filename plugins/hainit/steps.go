@@ -34,7 +34,7 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		lb.Add("add-to-load-balancer", "Add them to the load balancer", cp.AllServers, cp.ReservedServers),
 		setKeepalive("Set konnectivity's keepalive", cp),
-		joinWorkers("Join the workers", cp, op.Workers),
+		controlplane.JoinWorkers("Join the workers", cp, op.Workers),
 		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
 		repointWorkers("Point workers at the load balancer", s, lb.Config, op.Workers),

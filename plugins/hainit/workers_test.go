@@ -11,6 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
@@ -75,7 +76,7 @@ func TestSkipWorkers(t *testing.T) {
 			c.change(w)
 			op := operationtest.New(t, w, nil, nil)
 			for s, runs := range map[*step.Step]bool{
-				new(joinWorkers("", op.ControlPlane, op.Workers)):                    c.joins,
+				new(controlplane.JoinWorkers("", op.ControlPlane, op.Workers)):       c.joins,
 				new(repointWorkers("", w.Settings, w.File.LoadBalancer, op.Workers)): c.repoint,
 			} {
 				if reason, err := s.Skip(t.Context()); err != nil || (reason == "") != runs {

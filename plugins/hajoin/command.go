@@ -1,4 +1,4 @@
-// Package hajoin implements `kubectl ha-join`. It adds controllers to a running control plane. The steps are in
+// Package hajoin implements `kubectl ha-join`. It adds controllers and workers to a running cluster. The steps are in
 // operation.JoinSteps, because `kubectl ha-eject --replace-with` runs them, too.
 package hajoin
 
@@ -13,10 +13,10 @@ import (
 
 const commandName = "kubectl ha-join"
 
-const long = `Add controllers to a control plane that runs behind HAProxy.
+const long = `Add controllers or workers to a running cluster.
 
-Without HOST, the command adds every controller in the cluster file that hasn't joined yet. With HOST, it adds only those
-hosts. A host that isn't in the file gets the settings that the other controllers have in common, and the command adds it
+Without HOST, the command adds every host in the cluster file that hasn't joined yet. With HOST, it adds only those
+hosts. A host that isn't in the file gets the settings that the hosts with its role have in common, and the command adds it
 to the file.
 
 Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
@@ -25,11 +25,14 @@ in the ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags 
 All etcd members have to be healthy. HAProxy sends traffic to a new controller once its health checks pass. If a join
 fails, the command undoes it. If you interrupt the command, run it again with the same arguments, and it continues.`
 
-const example = `  # Add the controllers in cluster.yaml that haven't joined yet
+const example = `  # Add the hosts in cluster.yaml that haven't joined yet
   kubectl ha-join -f cluster.yaml
 
-  # Add a new host, and write it to cluster.yaml
+  # Add a new controller, and write it to cluster.yaml
   kubectl ha-join -f cluster.yaml root@10.10.5.2
+
+  # Add a new worker
+  kubectl ha-join -f cluster.yaml root@10.10.20.2 --role worker
 
   # Add a new host without a cluster file
   kubectl ha-join root@10.10.5.2
@@ -43,7 +46,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	command := &cobra.Command{
 		Use:           "kubectl-ha_join [-f FILE] [[USER@]HOST[:PORT]...]",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Add controllers to the control plane",
+		Short:         "Add controllers or workers",
 		Long:          long,
 		Example:       example,
 		SilenceErrors: true,

@@ -96,9 +96,10 @@ func TestInvalidCommandLines(t *testing.T) {
 		"invalid --ssh-port":               {[]string{"10.10.5.2", "--ssh-port", "99999"}, cli.ExitUsage, "--ssh-port=99999: want a port number"},
 		"no such file":                     {[]string{"-f", good + "x"}, cli.ExitError, "no such file"},
 		"invalid host":                     {[]string{"-f", good, "a b"}, cli.ExitUsage, `host "a b"`},
-		"invalid --role":                   {[]string{"-f", good, "--role", "worker", "10.10.5.2"}, cli.ExitUsage, "--role=worker: must be controller or controller+worker"},
+		"invalid --role":                   {[]string{"-f", good, "--role", "single", "10.10.5.2"}, cli.ExitUsage, "--role=single: must be controller, controller+worker or worker"},
 		"--role without hosts":             {[]string{"-f", good, "--role", "controller"}, cli.ExitUsage, "--role needs a HOST argument"},
-		"worker":                           {[]string{"-f", good, "10.10.20.2"}, cli.ExitError, "10.10.20.2 is a worker in "},
+		"controller as a worker":           {[]string{"-f", good, "10.10.1.2", "--role=worker"}, cli.ExitError, "10.10.1.2 is a controller in "},
+		"worker as a controller":           {[]string{"-f", good, "10.10.20.2", "--role=controller"}, cli.ExitError, "10.10.20.2 is a worker in "},
 		"load balancer host":               {[]string{"-f", good, "10.10.4.10"}, cli.ExitError, "is also a controller"},
 		"invalid cluster file":             {[]string{"-f", brackets, "10.10.5.2"}, cli.ExitError, "unknown field"},
 	} {
@@ -119,8 +120,12 @@ func TestInvalidCommandLines(t *testing.T) {
 func TestComplete(t *testing.T) {
 	file := write(t, clusterFile)
 	o := complete(t, file)
-	if len(o.growth.Wanted) != 0 || len(o.Cluster.Cluster.Hosts) != 3 {
+	if len(o.growth.Wanted) != 0 || len(o.Cluster.Cluster.Hosts) != 4 {
 		t.Errorf("without arguments: %+v, %d hosts", o.growth, len(o.Cluster.Cluster.Hosts))
+	}
+
+	if o = complete(t, file, "10.10.20.2"); len(o.growth.Wanted) != 1 || len(o.Cluster.Cluster.Workers()) != 1 {
+		t.Errorf("with a worker: %+v", o.growth)
 	}
 
 	o = complete(t, file, "root@10.10.1.2", "10.10.5.2", "root@10.10.6.2:2222", "10.10.5.2")
@@ -140,7 +145,7 @@ func TestComplete(t *testing.T) {
 	if len(o.Cluster.Cluster.Hosts) != 5 || o.Cluster.Cluster.Hosts[3] != o.growth.Wanted[1] {
 		t.Errorf("%d hosts", len(o.Cluster.Cluster.Hosts))
 	}
-	if got := strings.Join(o.Cluster.Warnings, "\n"); !strings.Contains(got, "10.10.5.2 gets no hooks, unlike the other controllers") {
+	if got := strings.Join(o.Cluster.Warnings, "\n"); !strings.Contains(got, "10.10.5.2 gets no hooks, unlike the other hosts") {
 		t.Errorf("warnings: %s", got)
 	}
 	if data, err := os.ReadFile(file); err != nil || string(data) != clusterFile {
@@ -151,7 +156,7 @@ func TestComplete(t *testing.T) {
 // Controllers receive traffic once they have joined.
 func TestOrder(t *testing.T) {
 	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-load-balancer", "verify")
+	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-load-balancer", "join-workers", "clear-tokens", "await-workers", "verify")
 }
 
 func TestJoinNeedsRunningControlPlane(t *testing.T) {
@@ -184,12 +189,13 @@ func TestCheckReportsAllProblems(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
 	w.Hosts["10.10.1.2"].State.ListeningTCP[2380] = "socat"
+	w.JoinWorker("10.10.20.2", "https://10.10.9.9:6443", machinetest.OtherCA)
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
 	e.Complaints = []string{"disk failed"}
 	client, dynamic := kubetest.New()
 	op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 	err := op.Grow(t.Context(), operation.Growth{}, operation.Entries{})
-	for _, says := range []string{"port 2380", "disk failed", "its HAProxy isn't configured"} {
+	for _, says := range []string{"port 2380", "disk failed", "its HAProxy isn't configured", "belongs to another cluster"} {
 		if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %s", err, says)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -16,7 +17,7 @@ import (
 type Options struct {
 	operation.Options
 
-	Targets []string // [USER@]HOST[:PORT]; if empty, all controllers in the file join that aren't members yet
+	Targets []string // [USER@]HOST[:PORT]; if empty, all hosts in the file join that haven't yet
 	Role    string   // of hosts that aren't in the file; if empty, they get the first controller's role
 
 	growth  operation.Growth  // set by Complete
@@ -33,8 +34,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddK0sBinary(flags)
 	o.AddEditFile(flags)
 	flags.StringVar(&o.Role, "role", o.Role,
-		"role of hosts that aren't in the cluster file: controller or controller+worker (default: the role of the first "+
-			"controller)")
+		"role of hosts that aren't in the cluster file: controller, controller+worker or worker (default: the role of "+
+			"the first controller)")
 }
 
 // Validate checks the arguments and flags.
@@ -44,9 +45,9 @@ func (o *Options) Validate() error {
 		errs = append(errs, config.CheckTarget(target))
 	}
 	switch config.Role(o.Role) {
-	case "", config.RoleController, config.RoleControllerWorker:
+	case "", config.RoleController, config.RoleControllerWorker, config.RoleWorker:
 	default:
-		errs = append(errs, fmt.Errorf("--role=%s: must be controller or controller+worker", o.Role))
+		errs = append(errs, fmt.Errorf("--role=%s: must be controller, controller+worker or worker", o.Role))
 	}
 	if o.Role != "" && len(o.Targets) == 0 {
 		errs = append(errs, errors.New("--role needs a HOST argument: for hosts in the cluster file, set the role there"))
@@ -66,8 +67,11 @@ func (o *Options) Complete() error {
 	if o.growth, o.entries, err = o.AddHosts(config.Role(o.Role), o.Targets...); err != nil {
 		return err
 	}
-	// This command doesn't work on workers.
-	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
+	if len(o.Targets) > 0 { // the other workers needn't be reachable
+		o.Cluster.Cluster.Hosts = slices.DeleteFunc(slices.Clone(o.Cluster.Cluster.Hosts), func(h *config.HostEntry) bool {
+			return !h.IsController() && !slices.Contains(o.growth.Wanted, h)
+		})
+	}
 	return nil
 }
 

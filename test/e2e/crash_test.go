@@ -92,7 +92,7 @@ func TestJoinKilledAtAnyStep(t *testing.T) {
 	s.mustInit()
 	s.write(file)
 	named, unnamed := s.host(guide[1]).Address().String(), s.host(guide[2]).Address().String()
-	r := s.killedEverywhere(haJoin, []string{"allow-syncer", "clear-tokens"}, named, unnamed, "--timeout=1m")
+	r := s.killedEverywhere(haJoin, []string{"allow-syncer", "clear-tokens", "join-workers", "await-workers"}, named, unnamed, "--timeout=1m")
 	if r.code != 0 {
 		t.Fatal("ha-join failed")
 	}

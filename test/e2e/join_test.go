@@ -62,7 +62,7 @@ func (s *site) joinRefused() {
 	before := s.fingerprint()
 	target := s.host("cp4").Address().String()
 	s.haJoin(2, "not a host")
-	s.haJoin(2, target, "--role", "worker")
+	s.haJoin(2, target, "--role", "single")
 
 	leases := s.api().Client.CoordinationV1().Leases(metav1.NamespaceSystem)
 	holder, now := "anna@elsewhere, process 1: kubectl ha-eject", metav1.NewMicroTime(time.Now())

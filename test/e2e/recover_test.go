@@ -89,7 +89,8 @@ func TestRecoverFaults(t *testing.T) {
 		s := s.in(t)
 		leader := s.etcdList(0).leader()
 		lost := s.loseQuorum(trio, leader)
-		idle := []string{"keep-data", "reset", "await-api", "allow-syncer", "write-address", "add-survivor"}
+		idle := []string{"keep-data", "reset", "await-api", "allow-syncer", "write-address", "add-survivor",
+			"join-workers", "await-workers"}
 		s.killedEverywhere(haRecover, idle, "--yes", "--powered-off="+strings.Join(lost, ","))
 		s.checkServers(loadBalancer, leader)
 		s.replace(lost...)

@@ -109,6 +109,35 @@ func TestWorkers(t *testing.T) {
 	})
 }
 
+// TestWorkersJoin adds workers with ha-join: one that's in the cluster file, one that isn't, and one without a file.
+func TestWorkersJoin(t *testing.T) {
+	const listed, unlisted, fileless = "worker-1", "worker-2", "worker-3"
+	s := newSite(t, loadBalancer, guide[0], listed, unlisted, fileless+":bare")
+	file := clusterFile{members: controller(guide[0])}
+	s.write(file)
+	s.mustInit()
+
+	s.says(s.byKubeconfig(haJoin, 0, s.target(fileless), "--role=worker"), "Added "+fileless+".")
+	file.members = append(file.members, worker(listed)...)
+	file.members[1].more = []string{`hooks: {apply: {after: ["touch /root/after"]}}`}
+	s.write(file)
+	s.says(s.haJoin(0, "--dry-run"), listed+": install and start k0s as a worker")
+	s.says(s.haJoin(0), "Added "+listed+".")
+	s.sh(listed, "test -e /root/after")
+
+	args := []string{s.target(unlisted), "--role=worker"}
+	for _, moment := range []string{"join-workers: starting", "join-workers: waiting", "add-to-file"} {
+		s.killedAt(moment, haJoin, args...)
+	}
+	s.haJoin(0, args...)
+	s.checkEntry(unlisted)
+	s.checkNoToken(unlisted)
+	s.checkNodes(listed, unlisted, fileless)
+	s.says(s.haJoin(0), "Nothing changed")
+	s.says(s.mustInit(), "Nothing changed")
+	s.says(s.update(0, "--dry-run"), "Nothing changed")
+}
+
 // protectedPod runs a pod with an emptyDir volume, which a PodDisruptionBudget protects until allow is called.
 func (s *site) protectedPod(node string) (allow func()) {
 	client, ctx := s.api().Client, s.t.Context()

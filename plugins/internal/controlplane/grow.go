@@ -9,7 +9,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -71,7 +70,7 @@ func (cp *ControlPlane) CheckGrowth(s *health.Snapshot, members []etcd.Member,
 		problems = append(problems, cp.checkPeers()...)
 	}
 	for _, m := range joining {
-		problems = append(problems, machine.Problems(nameTaken(m, s.Objects.Nodes))...)
+		problems = append(problems, machine.Problems(m.CheckNodeName(s.Objects.Nodes))...)
 	}
 	return joining, slices.Concat(problems, cp.checkVoters(s, members, leaving), cp.checkVersions(),
 		cp.checkExternalAddress(), machine.Problems(s.Objects.CheckIdle()))
@@ -125,15 +124,4 @@ func (cp *ControlPlane) isExempt(member etcd.Member) bool {
 		return !m.Voter
 	}
 	return !member.Idle()
-}
-
-// nameTaken returns an error if another host has a Node with the joining host's name.
-func nameTaken(m *Controller, nodes []kube.Node) error {
-	for _, n := range nodes {
-		if n.Name == m.NodeName() && len(n.Addresses) > 0 && !slices.Contains(n.Addresses, m.Address) {
-			return fmt.Errorf("%s: Node %q already exists for another host (%s): set a different hostname, or delete that Node",
-				m.Conn.Name(), n.Name, n.Addresses[0])
-		}
-	}
-	return nil
 }

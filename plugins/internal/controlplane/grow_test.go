@@ -134,7 +134,7 @@ func TestNameTaken(t *testing.T) {
 		"another host's Node":    {node("cp2", "10.10.9.2"), true},
 		"Node without addresses": {node("cp2"), false},
 	} {
-		if err := nameTaken(m, c.nodes); (err != nil) != c.taken {
+		if err := m.CheckNodeName(c.nodes); (err != nil) != c.taken {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}

@@ -3,6 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -48,6 +49,17 @@ func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {
 	for _, isOwn := range ways {
 		if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !isOwn(n) }); len(own) == 1 {
 			return &own[0]
+		}
+	}
+	return nil
+}
+
+// CheckNodeName returns an error if another host has a Node with the joining host's name.
+func (m *Machine) CheckNodeName(nodes []kube.Node) error {
+	for _, n := range nodes {
+		if n.Name == m.NodeName() && len(n.Addresses) > 0 && !slices.Contains(n.Addresses, m.Address) {
+			return fmt.Errorf("%s: Node %q already exists for another host (%s): set a different hostname, or delete that Node",
+				m.Conn.Name(), n.Name, n.Addresses[0])
 		}
 	}
 	return nil

@@ -115,14 +115,13 @@ func (op *Operation) copyFlags(hosts []*config.HostEntry) {
 		return
 	}
 	seed := op.ControlPlane.Seed
-	shared := config.SharedFlags(seed.Status().Args, seed.Entry)
 	kubelet, _ := config.KubeletArgs(seed.Status().Args)
 	hasNodeIP := slices.ContainsFunc(kubelet, func(arg string) bool { return strings.HasPrefix(arg, "--node-ip=") })
 	for _, h := range hosts {
-		flags := shared
-		i := slices.IndexFunc(op.ControlPlane.Controllers(), func(m *controlplane.Controller) bool { return m.Entry == h })
+		flags := config.SharedFlags(seed.Status().Args, seed.Entry, h.Role)
+		i := slices.IndexFunc(op.Hosts(), func(m *machine.Machine) bool { return m.Entry == h })
 		if hasNodeIP && i >= 0 && h.RunsKubelet() {
-			flags = config.WithKubeletArgs(shared, "--node-ip="+op.ControlPlane.Controllers()[i].Address.String())
+			flags = config.WithKubeletArgs(flags, "--node-ip="+op.Hosts()[i].Address.String())
 		}
 		if len(flags) > 0 {
 			h.InstallFlags = flags

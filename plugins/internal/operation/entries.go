@@ -14,10 +14,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
-// Growth specifies which controllers join a running control plane.
+// Growth specifies which hosts join a running control plane.
 type Growth struct {
-	// Wanted are the hosts that the user specified. If it's empty, all controllers in the file join that aren't members
-	// yet.
+	// Wanted are the hosts that the user specified. If it's empty, all hosts in the file join that haven't yet.
 	Wanted []*config.HostEntry
 	// Unwritten are the wanted hosts that aren't in the file yet.
 	Unwritten []*config.HostEntry
@@ -32,8 +31,8 @@ type Entries struct {
 }
 
 // AddHosts finds the hosts [USER@]HOST[:PORT] in the cluster file, which Complete must have read. It adds missing ones
-// to o.Cluster. The file itself only changes when the step from Entries.Add runs. If a host is in the file as a worker,
-// AddHosts returns an error.
+// to o.Cluster. The file itself only changes when the step from Entries.Add runs. If the file has a host as a worker, and
+// the role is a controller's, or the other way around, AddHosts returns an error.
 func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries, error) {
 	e := Entries{role: role, path: o.File, kept: !o.EditFile}
 	for _, target := range targets {
@@ -48,7 +47,7 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 	var g Growth
 	for _, target := range targets {
 		h := o.Cluster.Cluster.Find(target)
-		if !h.IsController() {
+		if role != "" && h.IsController() == (role == config.RoleWorker) {
 			return g, e, fmt.Errorf("%s is a %s in %s: remove that entry first, or use another host", target, h.Role,
 				o.Cluster.Name)
 		}
@@ -94,7 +93,7 @@ func (o *Options) readWith(e Entries) error {
 		remedy = "use a cluster file with -f FILE"
 	}
 	for _, what := range file.leftOut {
-		o.Cluster.Warnings = append(o.Cluster.Warnings, what+", unlike the other controllers: if it needs any, "+remedy)
+		o.Cluster.Warnings = append(o.Cluster.Warnings, what+", unlike the other hosts: if it needs any, "+remedy)
 	}
 	return nil
 }
@@ -132,7 +131,7 @@ func (e Entries) addedTo(name string, data []byte) (edited, error) {
 		if parsed.Cluster.Find(target) != nil {
 			continue
 		}
-		added, err := config.AddController(name, file.data, target, e.role)
+		added, err := config.AddHost(name, file.data, target, e.role)
 		if err != nil {
 			return file, err
 		}

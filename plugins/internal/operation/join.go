@@ -17,13 +17,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
-// Join is what the steps need that add controllers to a running control plane.
+// Join is what the steps need that add hosts to a running control plane.
 type Join struct {
 	Controllers []*controlplane.Controller // that join
 	Release     *machine.Release
 }
 
-// Grow checks that controllers can join a running control plane, runs JoinSteps, and prints the outcome.
+// Grow checks that hosts can join a running control plane, runs JoinSteps, and prints the outcome.
 func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error {
 	cp := op.ControlPlane
 	members, problems := cp.Members(op.Snapshot)
@@ -47,6 +47,9 @@ func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
 	for _, m := range join.Controllers {
 		names = append(names, m.Name())
 	}
+	for _, m := range machine.FilterNew(op.Workers) {
+		names = append(names, m.Name())
+	}
 	if len(names) > 0 {
 		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
 	}
@@ -54,7 +57,7 @@ func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
 	fmt.Fprintf(out, "To check the members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
 }
 
-// CheckJoin returns all reasons why controllers can't join a running control plane. It changes nothing. Afterwards,
+// CheckJoin returns all reasons why hosts can't join a running control plane. It changes nothing. Afterwards,
 // controllers in the file that are neither members nor wanted are no longer part of the operation. The members in
 // leaving are removed before the join.
 func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Growth,
@@ -66,12 +69,16 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 	op.copyFlags(g.Unwritten)
 	cp.TolerateReady(op.Snapshot, members)
 	lb.TolerateFailed(ctx)
+	op.TolerateWorkers()
 
 	problems := op.Problems()
 	problems = append(problems, op.CheckHosts()...)
-	problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx))
+	problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx), CheckWorkers(cp, op.Workers))
+	for _, m := range machine.FilterNew(op.Workers) {
+		problems = append(problems, machine.Problems(m.CheckNodeName(op.Snapshot.Objects.Nodes))...)
+	}
 	var found []error
-	j.Release, found = machine.ChooseRelease(ctx, http.DefaultClient, cp.Machines(), cp.File.Cluster.K0s, cp.Version())
+	j.Release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 	problems = append(problems, found...)
 	j.Controllers, found = cp.CheckGrowth(op.Snapshot, members, leaving...)
 	problems = append(problems, found...)
@@ -79,7 +86,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 		found = lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.MemberServers))
 	}
 	problems = append(problems, found...)
-	problems = append(problems, lb.CheckPorts(ctx, cp.Machines(), true)...)
+	problems = append(problems, lb.CheckPorts(ctx, op.Hosts(), true)...)
 	return j, append(problems, op.CheckRoutes(ctx)...)
 }
 
@@ -98,11 +105,13 @@ func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.B
 		controlplane.Join("Join the new controllers", cp),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		lb.Add("add-to-load-balancer", "Add them to the load balancer", after, before),
+		controlplane.JoinWorkers("Join the workers", cp, op.Workers),
 		syncerinstall.LabelNodes("Label the Nodes for the syncer", cp),
 		machine.ClearTokens("Clean up leftover join tokens", s, hosts),
 		controlplane.ScheduleBackups("Set up scheduled backups", cp, nil),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		entries.Add("Add them to the cluster file"),
+		op.AwaitWorkers("Wait for the workers"),
 		Verify("verify", "Verify the cluster", s, op.Health()...),
 		machine.RunHooks(`Run "after" hooks`, s, hosts, "after"),
 	}

@@ -16,6 +16,7 @@ func TestPrintJoined(t *testing.T) {
 	var out bytes.Buffer
 	op.printJoined(&out, Join{}, step.Result{Changed: 1, Elapsed: 12 * time.Second})
 	const want = `Done in 12.0s.
+Added w1.
 The control plane at 10.10.4.10 has 3 controllers, of which 1 can fail.
 To check the members, run: kubectl etcd-members -f cluster.yaml
 `

@@ -43,6 +43,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		RunE:          func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	cli.AddVersion(command)
+	cli.AddHelp(command)
 	o.addFlags(command.Flags())
 	return command
 }

@@ -291,7 +291,7 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 func (op *Operation) Destroy(ctx context.Context, steps []step.Step, confirm func(context.Context, *cli.Confirmer) error,
 	summary func(step.Result)) error {
 	if op.Options.DryRun == "client" {
-		return printPlan(ctx, op.Options.Out, os.Getenv, op.command, steps)
+		return op.printPlan(ctx, steps)
 	}
 	if err := confirm(ctx, op.Options.Confirmer()); err != nil {
 		return err

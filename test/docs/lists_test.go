@@ -25,9 +25,9 @@ func matches(pattern, text string) []string {
 // commandName matches the name of a plugin.
 const commandName = `\b(ha-[a-z]+|etcd-members)\b`
 
-// commandsIn returns the commands that a text names, also as a program such as kubectl-ha_init.
+// commandsIn returns the commands that a text names, also as kubectl ha init or kubectl-ha_init.
 func commandsIn(text string, all []string) []string {
-	text = strings.ReplaceAll(text, "_", "-")
+	text = strings.NewReplacer("_", "-", "kubectl ha etcd-", "etcd-", "kubectl ha ", "ha-").Replace(text)
 	return slices.DeleteFunc(matches(commandName, text), func(name string) bool { return !slices.Contains(all, name) })
 }
 

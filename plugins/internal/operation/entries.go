@@ -35,9 +35,11 @@ type Entries struct {
 // the role is a controller's, or the other way around, AddHosts returns an error.
 func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries, error) {
 	e := Entries{role: role, path: o.File, kept: !o.EditFile}
-	for _, target := range targets {
+	targets = slices.Clone(targets)
+	for i, target := range targets {
 		if o.Cluster.Cluster.Find(target) == nil {
-			e.targets = append(e.targets, target)
+			targets[i] = config.CompleteTarget(target, o.SSHUser, o.SSHPort)
+			e.targets = append(e.targets, targets[i])
 		}
 	}
 	if err := o.readWith(e); err != nil {

@@ -68,10 +68,15 @@ spec:
 	if err := o.Complete(); err != nil {
 		t.Fatal(err)
 	}
+	growth, _, err := o.AddHosts("", "10.10.1.2", "10.10.5.2")
+	if err != nil || len(growth.Unwritten) != 1 {
+		t.Fatalf("got %+v, %v", growth, err)
+	}
 	hosts := o.Cluster.Cluster.Hosts
 	for want, conn := range map[string]config.Connection{
 		"root@10.10.0.2:22 /keys/own":    hosts[0].Conn,
 		"root@10.10.1.2:22 /keys/flag":   hosts[1].Conn,
+		"ops@10.10.5.2:2222 /keys/own":   growth.Unwritten[0].Conn, // its entry has the first controller's key
 		"ops@10.10.4.10:2222 /keys/flag": o.Cluster.LoadBalancer.Hosts[0].Conn,
 	} {
 		if got := conn.String() + " " + conn.SSH.KeyPath; got != want {

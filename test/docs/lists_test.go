@@ -25,9 +25,14 @@ func matches(pattern, text string) []string {
 // commandName matches the name of a plugin.
 const commandName = `\b(ha-[a-z]+|etcd-members)\b`
 
+// asSeparatePlugins replaces commands such as kubectl ha init with kubectl ha-init.
+func asSeparatePlugins(text string) string {
+	return strings.NewReplacer("kubectl ha etcd-", "kubectl etcd-", "kubectl ha ", "kubectl ha-").Replace(text)
+}
+
 // commandsIn returns the commands that a text names, also as kubectl ha init or kubectl-ha_init.
 func commandsIn(text string, all []string) []string {
-	text = strings.NewReplacer("_", "-", "kubectl ha etcd-", "etcd-", "kubectl ha ", "ha-").Replace(text)
+	text = strings.ReplaceAll(asSeparatePlugins(text), "_", "-")
 	return slices.DeleteFunc(matches(commandName, text), func(name string) bool { return !slices.Contains(all, name) })
 }
 

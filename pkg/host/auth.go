@@ -22,6 +22,37 @@ type identities struct {
 	names   []string // "/home/a/.ssh/id_ed25519", "agent: a@laptop"
 	skipped []string // keys that can't be used, with the reasons
 	closers []io.Closer
+	offered int // number of signers that the host has seen
+}
+
+// authMethod offers the keys in order, and counts them.
+func (i *identities) authMethod() ssh.AuthMethod {
+	signers := slices.Clone(i.signers)
+	for n, signer := range signers {
+		if with, ok := signer.(ssh.AlgorithmSigner); ok { // all of x/crypto's are
+			signers[n] = &offeredKey{with, func() { i.offered = max(i.offered, n+1) }}
+		}
+	}
+	return ssh.PublicKeys(signers...)
+}
+
+// offeredKey reports when the SSH client needs its public key, which is right before it offers that to the host.
+type offeredKey struct {
+	ssh.AlgorithmSigner
+	report func()
+}
+
+func (k *offeredKey) PublicKey() ssh.PublicKey {
+	k.report()
+	return k.AlgorithmSigner.PublicKey()
+}
+
+// untried returns the names of the keys that were left when the host ended the login.
+func (i *identities) untried() []string {
+	if i.offered == 0 { // the host accepts no keys at all
+		return nil
+	}
+	return slices.Compact(slices.Clone(i.names[i.offered:]))
 }
 
 func (i *identities) add(name string, signer ssh.Signer) {
@@ -151,35 +182,58 @@ func (i *identities) agentKeys(socket string) []agentKey {
 	return held
 }
 
-// fileSigners returns the key in a file. If there's a certificate for it (PATH-cert.pub), that comes first.
+// fileSigners returns the key in a file. Its certificates come first: PATH-cert.pub, and those in the SSH agent.
 func fileSigners(path string, held []agentKey, unlock unlocker) ([]ssh.Signer, error) {
-	signer, err := fileSigner(path, held, unlock)
-	if err != nil {
-		return nil, err
-	}
-	if data, err := os.ReadFile(path + "-cert.pub"); err == nil {
-		if key, _, _, _, err := ssh.ParseAuthorizedKey(data); err == nil {
-			if cert, ok := key.(*ssh.Certificate); ok {
-				if certified, err := ssh.NewCertSigner(cert, signer); err == nil {
-					return []ssh.Signer{certified, signer}, nil
-				}
-			}
-		}
-	}
-	return []ssh.Signer{signer}, nil
-}
-
-func fileSigner(path string, held []agentKey, unlock unlocker) (ssh.Signer, error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
 	if public, _, _, _, err := ssh.ParseAuthorizedKey(data); err == nil {
 		if signer := find(held, public); signer != nil {
-			return signer, nil
+			return withCertificates(path, signer, held), nil
+		}
+		if certified := agentCertificates(held, public); len(certified) > 0 {
+			return certified, nil
 		}
 		return nil, errors.New("it's a public key, and the SSH agent doesn't have the private key: run ssh-add")
 	}
+	signer, err := privateSigner(path, data, held, unlock)
+	if err != nil {
+		return nil, err
+	}
+	return withCertificates(path, signer, held), nil
+}
+
+// withCertificates returns the certificates of a file's key, followed by that key.
+func withCertificates(path string, signer ssh.Signer, held []agentKey) []ssh.Signer {
+	signers := append(agentCertificates(held, signer.PublicKey()), signer)
+	data, _ := os.ReadFile(path + "-cert.pub") // most keys have none
+	key, _, _, _, _ := ssh.ParseAuthorizedKey(data)
+	cert, ok := key.(*ssh.Certificate)
+	if !ok || find(held, cert) != nil {
+		return signers
+	}
+	certified, err := ssh.NewCertSigner(cert, signer)
+	if err != nil {
+		return signers
+	}
+	return slices.Insert(signers, 0, certified)
+}
+
+// agentCertificates returns the SSH agent's certificates for a key.
+func agentCertificates(held []agentKey, public ssh.PublicKey) []ssh.Signer {
+	var signers []ssh.Signer
+	for _, k := range held {
+		key, _ := ssh.ParsePublicKey(k.signer.PublicKey().Marshal()) // the agent's keys have a type of their own
+		if cert, ok := key.(*ssh.Certificate); ok && sameKey(cert.Key, public) {
+			signers = append(signers, k.signer)
+		}
+	}
+	return signers
+}
+
+// privateSigner returns the private key in a file's content.
+func privateSigner(path string, data []byte, held []agentKey, unlock unlocker) (ssh.Signer, error) {
 	signer, err := ssh.ParsePrivateKey(data)
 	if err == nil {
 		return signer, nil

@@ -157,7 +157,11 @@ func startAgent(t *testing.T, keys ...any) {
 	t.Helper()
 	keyring := agent.NewKeyring()
 	for _, key := range keys {
-		if err := keyring.Add(agent.AddedKey{PrivateKey: key, Comment: "anna@laptop"}); err != nil {
+		added, ok := key.(agent.AddedKey)
+		if !ok {
+			added = agent.AddedKey{PrivateKey: key, Comment: "anna@laptop"}
+		}
+		if err := keyring.Add(added); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -433,8 +437,8 @@ func TestCommandsRunAsRootThroughSudo(t *testing.T) {
 		}
 	}
 	facts, err := h.Facts(context.Background())
-	if err != nil || !facts.Sudo {
-		t.Errorf("got Sudo %v (%v)", facts.Sudo, err)
+	if err != nil || facts.Elevate != "sudo" {
+		t.Errorf("got %+v, %v", facts, err)
 	}
 }
 

@@ -29,7 +29,8 @@ type Facts struct {
 	PackageManager string // "apt", "dnf", "yum", "apk", "zypper" or "pacman"
 	SELinux        string // "enforcing", "permissive" or "disabled"
 	Firewalld      bool   // firewalld is running
-	Sudo           bool   // commands need sudo
+	UFW            bool   // ufw is enabled
+	Elevate        string // "sudo" or "doas" if commands need that, because the user isn't root
 	Socat          bool   // socat is installed
 	RebootRequired bool   // its files say so; see also NeedsReboot
 
@@ -53,6 +54,9 @@ type Facts struct {
 	DiskFreeData int64 // free bytes in /var/lib/k0s, or where it will be
 }
 
+// HasFirewall reports whether firewalld or ufw filter the host's traffic.
+func (f *Facts) HasFirewall() bool { return f.Firewalld || f.UFW }
+
 //go:embed facts.sh
 var factsScript string
 
@@ -67,7 +71,7 @@ func (h *Conn) Facts(ctx context.Context) (*Facts, error) {
 	if err != nil {
 		return nil, fmt.Errorf("gathering facts about %s: %w", h.name, err)
 	}
-	facts.Sudo = h.elevate != ""
+	facts.Elevate = h.elevate
 	facts.ClockOffset, facts.ClockOffsetError = hostClock.offset(asked, output.began) // the clock comes first
 	return facts, nil
 }
@@ -126,6 +130,8 @@ func parseFacts(output string) (*Facts, reading, error) {
 			f.SELinux = value
 		case "firewalld":
 			f.Firewalld = value == "running"
+		case "ufw":
+			f.UFW = true
 		case "socat":
 			f.Socat = true
 		case "address":

@@ -78,6 +78,8 @@ elif [ -e /etc/selinux/config ]; then
 	echo selinux disabled
 fi
 have firewall-cmd && [ "$(firewall-cmd --state 2>/dev/null)" = running ] && echo firewalld running
+# `ufw status` would start Python.
+have ufw && grep -qsiE "^ENABLED=[\"']?yes" /etc/ufw/ufw.conf && echo ufw enabled
 
 have socat && echo socat yes
 

@@ -69,8 +69,8 @@ func TestFactsOfThisMachine(t *testing.T) {
 			if facts.ClockOffset.Abs() > facts.ClockOffsetError || facts.ClockOffsetError > took+time.Second {
 				t.Errorf("got clock offset %v ± %v for our own clock, after %v", facts.ClockOffset, facts.ClockOffsetError, took)
 			}
-			if facts.Sudo {
-				t.Error("got Sudo, although the user is root")
+			if facts.Elevate != "" {
+				t.Errorf("commands use %s, although the user is root", facts.Elevate)
 			}
 		})
 	}

@@ -15,18 +15,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo. Its methods
-// are safe for concurrent use.
+// Conn is a connection to a host. Every command runs as root, either directly or through passwordless sudo or doas. Its
+// methods are safe for concurrent use.
 type Conn struct {
 	name   string
 	wire   wire
 	holder string // describes this process in lock files
 	trace  func(host, command string)
 
-	elevate string // prefix that runs a command as root: "sudo -n ", or "" for root
+	elevate string // program that runs a command as root: "sudo" or "doas", or "" for root
 
-	// sessions limits how many commands run in parallel. By default, sshd allows 10 sessions per connection
-	// (MaxSessions). Spare sessions count too, and terminating a command needs one more.
+	// sessions limits how many commands run in parallel, so that one connection is enough. By default, sshd allows 10
+	// sessions in it (MaxSessions). Spare sessions count too, and terminating a command needs one more.
 	sessions chan struct{}
 	// ending counts the canceled commands that still have to be terminated on the host.
 	ending sync.WaitGroup
@@ -51,14 +51,21 @@ func newHost(name string, w wire, holder string) *Conn {
 // Name returns "user@address:port".
 func (h *Conn) Name() string { return h.name }
 
-// becomeRoot checks whether commands need sudo, and whether sudo works without a password.
+// rootScript prints the user's ID. It fails unless that's root, or sudo or doas work without a password. If it tries
+// doas, it prints that, too.
+const rootScript = `uid=$(id -u) && echo "$uid" || exit
+[ "$uid" = 0 ] || sudo -n sh -c : || { command -v doas >/dev/null && echo doas && doas -n sh -c :; }`
+
+// becomeRoot finds out how to run commands as root.
 func (h *Conn) becomeRoot(ctx context.Context) error {
-	check := shell.Script(`uid=$(id -u) && echo "$uid" && { [ "$uid" = 0 ] || sudo -n sh -c :; }`)
-	output, err := h.query(ctx, check)
-	uid := strings.TrimSpace(string(output.stdout))
+	output, err := h.query(ctx, shell.Script(rootScript))
+	uid, triedDoas := strings.CutSuffix(strings.TrimSpace(string(output.stdout)), "\ndoas")
 	if err == nil && uid != "0" {
 		h.queries.close() // the next shell runs as root
-		h.queries, h.elevate = nil, "sudo -n "
+		h.queries, h.elevate = nil, "sudo"
+		if triedDoas {
+			h.elevate = "doas"
+		}
 	}
 	failed, refused := errors.AsType[*CommandError](err)
 	if !refused {
@@ -71,14 +78,23 @@ func (h *Conn) becomeRoot(ctx context.Context) error {
 	if address == "" {
 		user, address = "uid "+uid, h.name
 	}
-	return fmt.Errorf("user %q on %s needs passwordless sudo: %s: log in as root, or create a file in "+
-		"/etc/sudoers.d with this line: %s ALL=(ALL) NOPASSWD: ALL", user, address, failed.detail(), user)
+	fix := fmt.Sprintf("create a file in /etc/sudoers.d with this line: %s ALL=(ALL) NOPASSWD: ALL", user)
+	if triedDoas {
+		fix = fmt.Sprintf("add `permit nopass %s` to /etc/doas.conf, or %s", user, fix)
+	}
+	return fmt.Errorf("user %q on %s needs passwordless sudo: %s: log in as root, or %s", user, address,
+		failed.detail(), fix)
 }
 
 // DialContext opens a connection from the host. For the network "tcp", the address is "host:port", as seen from the
 // host. For "unix", it's the path of a socket that the SSH user can open. The connection supports deadlines.
+//
+// If sshd doesn't allow TCP forwarding, a command on the host relays the connection.
 func (h *Conn) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	conn, err := h.wire.dial(ctx, network, address)
+	if errors.Is(err, errNoForwarding) {
+		conn, err = h.relay(ctx, address)
+	}
 	if err != nil {
 		if cause := h.wire.lost(); cause != nil {
 			err = fmt.Errorf("%w: %w", ErrDisconnected, cause)

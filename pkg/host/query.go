@@ -41,7 +41,7 @@ var errAbandoned = errors.New("another query was canceled")
 // Query is like Output, but needs no new session. It's for scripts that change nothing, and that are done in a moment.
 func (h *Conn) Query(ctx context.Context, script shell.Command) (string, error) {
 	if h.trace != nil {
-		h.trace(h.name, strings.Replace(script.String(), shell.FileFunctions, "", 1))
+		h.trace(h.name, withoutFunctions(script.String()))
 	}
 	a, err := h.query(ctx, script)
 	return strings.TrimSuffix(string(a.stdout), "\n"), err

@@ -33,6 +33,9 @@ func TestParallelReadsShareOneSession(t *testing.T) {
 		})
 	}
 	reading.Wait()
+	if n := w.server.connections.Load(); n != 1 {
+		t.Errorf("got %d connections, want 1", n)
+	}
 }
 
 func TestQueriesDoNotAffectEachOther(t *testing.T) {

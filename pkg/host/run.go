@@ -66,8 +66,8 @@ func truncate(s string, length int) string {
 // Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't
 // 0, it returns a *CommandError. If ctx ends or the output exceeds maxOutput, the command is terminated on the host.
 //
-// The command runs in `sh -c` with LC_ALL=C, and with the usual folders in PATH. Pass secrets through stdin, because
-// the command is visible in the host's process list and in sudo's log.
+// The command runs in `sh -c` with LC_ALL=C, umask 022, and the usual folders in PATH. Pass secrets through stdin,
+// because the command is visible in the host's process list and in sudo's log.
 func (h *Conn) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
 	var stdout bytes.Buffer
 	if err := h.collect(ctx, command, stdin, &stdout); err != nil {
@@ -101,8 +101,10 @@ const (
 const pidMark = "kubectl-ha-pid "
 
 // prologue precedes every command. It extends PATH, because on some systems sudo's secure_path doesn't include
-// /usr/local/bin. On Flatcar, k0s is in /opt/bin.
-const prologue = `echo "` + pidMark + `$$" >&2; export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"` + "\n"
+// /usr/local/bin. On Flatcar, k0s is in /opt/bin. It sets the usual umask, because k0s's components don't run as root,
+// and have to enter the folders that we create.
+const prologue = `echo "` + pidMark + `$$" >&2; echo ` + outputMark + `; umask 022; ` +
+	`export LC_ALL=C PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin:/opt/bin"` + "\n"
 
 // process is a command on a host.
 type process struct {
@@ -126,17 +128,29 @@ func (p *process) run(start func() (protocol.Waiter, error)) {
 	}
 }
 
+// run waits until few enough commands are running, and then executes one.
 func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout io.Writer, cancel onCancel) error {
-	script := prologue + command
-	command = strings.Replace(command, shell.FileFunctions, "", 1) // they would only clutter traces and errors
 	select {
 	case h.sessions <- struct{}{}:
 	case <-ctx.Done():
-		return h.interrupted(ctx, command)
+		return h.interrupted(ctx, withoutFunctions(command))
 	}
 	if h.trace != nil {
-		h.trace(h.name, command)
+		h.trace(h.name, withoutFunctions(command))
 	}
+	return h.execute(ctx, command, stdin, stdout, cancel, func() { <-h.sessions })
+}
+
+// withoutFunctions removes shell.FileFunctions from a command, because they would only clutter traces and errors.
+func withoutFunctions(command string) string {
+	return strings.Replace(command, shell.FileFunctions, "", 1)
+}
+
+// execute runs a command. It calls ended when the command's session has ended, which can be later than it returns.
+func (h *Conn) execute(ctx context.Context, command string, stdin io.Reader, stdout io.Writer, cancel onCancel,
+	ended func()) error {
+	script := prologue + command
+	command = withoutFunctions(command)
 	if stdout == nil {
 		stdout = io.Discard
 	}
@@ -149,9 +163,9 @@ func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout 
 	}
 	p := newProcess()
 	go func() {
-		defer func() { <-h.sessions }()
+		defer ended()
 		p.run(func() (protocol.Waiter, error) {
-			return h.wire.StartProcess(ctx, h.asRoot(script), in, out, stderr)
+			return h.wire.StartProcess(ctx, h.asRoot(script), in, &afterGreeting{w: out}, stderr)
 		})
 	}()
 	select {
@@ -173,7 +187,10 @@ func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout 
 // asRoot returns a command line that runs the script as root. With exec, there's one process less, and $$ is the leader
 // of the session's process group.
 func (h *Conn) asRoot(script string) string {
-	return "exec " + h.elevate + "sh -c " + shell.Quote(script)
+	if h.elevate == "" {
+		return "exec " + portableShell(script)
+	}
+	return "exec " + h.elevate + " -n " + portableShell(script)
 }
 
 func (h *Conn) interrupted(ctx context.Context, command string) error {
@@ -188,6 +205,9 @@ func (h *Conn) failed(ctx context.Context, command string, err error, stderr str
 	}
 	if ctx.Err() != nil {
 		return h.interrupted(ctx, command)
+	}
+	if refused, ok := errors.AsType[*noSessionError](err); ok {
+		return fmt.Errorf("running a command on %s: %w", h.name, refused)
 	}
 	cause := h.wire.lost()
 	if cause == nil {
@@ -266,13 +286,13 @@ func (p *process) wait(ctx context.Context) {
 }
 
 // endScript terminates the process $pid and its process group. sshd creates a process group for each session. Its
-// leader is our shell, or the sudo that runs it. If the leader is another process, the group also contains processes
-// that aren't ours, so the script only terminates $pid.
+// leader is our shell, or the sudo or doas that runs it. If the leader is another process, the group also contains
+// processes that aren't ours, so the script only terminates $pid.
 const endScript = `
 read -r stat </proc/$pid/stat || exit 0
 set -- ${stat##*) }
 group=$3
-[ "$group" = "$pid" ] || [ "$(cat /proc/$group/comm)" = sudo ] || group=
+[ "$group" = "$pid" ] || case $(cat /proc/$group/comm) in sudo | doas) ;; *) group= ;; esac
 target=${group:+-$group}
 target=${target:-$pid}
 kill -TERM $target
@@ -380,8 +400,7 @@ func (s *stderrTail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// takePid removes the prologue's line. It may not be the first one, because a login shell can print something before
-// it.
+// takePid removes the prologue's line, and everything that the login shell has printed before it.
 func (s *stderrTail) takePid() {
 	at := bytes.Index(s.tail, []byte(pidMark))
 	if at < 0 {
@@ -393,7 +412,7 @@ func (s *stderrTail) takePid() {
 	}
 	s.pid = string(line)
 	close(s.announced)
-	s.tail = append(s.tail[:at:at], rest...)
+	s.tail = rest
 }
 
 func (s *stderrTail) processID() string {

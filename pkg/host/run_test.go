@@ -86,7 +86,7 @@ func TestStderrTail(t *testing.T) {
 	}{
 		"one write":          {[]string{"kubectl-ha-pid 12\nerror\n"}, "12", "error\n"},
 		"several writes":     {[]string{"kubectl-", "ha-pid 1", "2", "\ner", "ror\n"}, "12", "error\n"},
-		"after a greeting":   {[]string{"hello\nkubectl-ha-pid 12\nerror\n"}, "12", "hello\nerror\n"},
+		"after a greeting":   {[]string{"hello\nkubectl-ha-pid 12\nerror\n"}, "12", "error\n"},
 		"no process ID":      {[]string{"sh: not found\n"}, "", "sh: not found\n"},
 		"invalid process ID": {[]string{"kubectl-ha-pid 1; reboot\n"}, "", ""},
 	} {
@@ -343,6 +343,9 @@ func TestParallelCommandsRespectMaxSessions(t *testing.T) {
 	if most := w.server.maxSessions.Load(); most > 10 || most < 2 {
 		t.Errorf("got %d parallel sessions, want 2 to 10", most)
 	}
+	if n := w.server.connections.Load(); n != 1 {
+		t.Errorf("got %d connections, want 1", n)
+	}
 }
 
 func TestDialContext(t *testing.T) {
@@ -375,7 +378,12 @@ func TestDialContext(t *testing.T) {
 }
 
 func TestDialedConnectionSupportsDeadlines(t *testing.T) {
-	h, _ := connected(t)
+	for name, options := range map[string]serverOptions{"forwarded": {}, "relayed": {noForwarding: true}} {
+		t.Run(name, func(t *testing.T) { checkDeadlines(t, newWorld(t, options).connect()) })
+	}
+}
+
+func checkDeadlines(t *testing.T, h *Conn) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

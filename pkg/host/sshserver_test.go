@@ -42,7 +42,8 @@ type server struct {
 	logins      atomic.Int32 // number of keys that clients have offered
 	sessions    atomic.Int32 // open sessions
 	maxSessions atomic.Int32 // maximum of sessions so far
-	sessionCap  int32
+	connections atomic.Int32 // logins so far
+	options     serverOptions
 }
 
 type serverOptions struct {
@@ -51,6 +52,11 @@ type serverOptions struct {
 	uid      int // output of `id -u`
 	sudo     string
 	cap      int32 // MaxSessions
+
+	maxConnections int32  // refuse further logins, like a firewall with a rate limit
+	noForwarding   bool   // DisableForwarding
+	loginShell     string // default: /bin/sh
+	profile        string // runs before each command, like .bashrc
 }
 
 // newServer starts a server that runs until the test ends.
@@ -63,16 +69,16 @@ func newServer(t *testing.T, options serverOptions) *server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &server{t: t, listener: listener, bin: t.TempDir(), sessionCap: 10, commands: map[int]bool{}}
-	if options.cap > 0 {
-		s.sessionCap = options.cap
-	}
+	s := &server{t: t, listener: listener, bin: t.TempDir(), options: options, commands: map[int]bool{}}
 	s.env = append(os.Environ(), "PATH="+s.bin+":"+machinePath, fmt.Sprintf("TEST_UID=%d", options.uid))
 	s.program("id", `echo "$TEST_UID"`)
 	s.program("sudo", cmp.Or(options.sudo, `[ "$1" = -n ] || exit 9; shift; TEST_UID=0; export TEST_UID; exec "$@"`))
 	serverConfig := &ssh.ServerConfig{
 		PublicKeyCallback: func(_ ssh.ConnMetadata, key ssh.PublicKey) (*ssh.Permissions, error) {
 			s.logins.Add(1)
+			if options.maxConnections > 0 && s.connections.Load() >= options.maxConnections {
+				return nil, errors.New("too many connections")
+			}
 			if options.accept != nil && sameKey(key, options.accept) {
 				return nil, nil
 			}
@@ -150,22 +156,29 @@ func (s *server) handle(conn net.Conn, serverConfig *ssh.ServerConfig) {
 		return
 	}
 	defer sshConn.Close()
+	s.connections.Add(1)
 	go ssh.DiscardRequests(requests)
+	var own atomic.Int32 // open sessions of this connection
 	for channel := range channels {
+		if s.options.noForwarding && channel.ChannelType() != "session" {
+			_ = channel.Reject(ssh.Prohibited, "open failed")
+			continue
+		}
 		switch channel.ChannelType() {
 		case "session":
-			if s.sessions.Load() >= s.sessionCap {
-				_ = channel.Reject(ssh.Prohibited, "open failed")
+			if own.Load() >= cmp.Or(s.options.cap, 10) {
+				_ = channel.Reject(ssh.ConnectionFailed, "open failed")
 				continue
 			}
+			own.Add(1)
 			open := s.sessions.Add(1)
 			for most := s.maxSessions.Load(); open > most && !s.maxSessions.CompareAndSwap(most, open); {
 				most = s.maxSessions.Load()
 			}
-			go func() {
-				defer s.sessions.Add(-1)
-				s.session(channel)
-			}()
+			go s.session(channel, func() {
+				s.sessions.Add(-1)
+				own.Add(-1)
+			})
 		case "direct-tcpip":
 			var target struct {
 				Host       string
@@ -212,12 +225,13 @@ func forward(offer ssh.NewChannel, network, address string) {
 	conn.Close()
 }
 
-func (s *server) session(offer ssh.NewChannel) {
+func (s *server) session(offer ssh.NewChannel, closing func()) {
 	channel, requests, err := offer.Accept()
 	if err != nil {
 		return
 	}
 	defer channel.Close()
+	defer closing()
 	var command *exec.Cmd
 	ended := make(chan struct{})
 	for {
@@ -235,7 +249,7 @@ func (s *server) session(offer ssh.NewChannel) {
 			case request.Type == "exec" && command == nil:
 				var payload struct{ Command string }
 				_ = ssh.Unmarshal(request.Payload, &payload)
-				command = exec.Command("/bin/sh", "-c", payload.Command)
+				command = exec.Command(cmp.Or(s.options.loginShell, "/bin/sh"), "-c", s.options.profile+payload.Command)
 				command.Env = s.env
 				command.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 				err := s.start(command, channel, ended)

@@ -25,7 +25,7 @@ import (
 // until the process has started, and then terminates it. If the process has a Close method, that closes its session.
 type wire interface {
 	protocol.ProcessStarter
-	// dial connects from the host.
+	// dial connects from the host. It returns errNoForwarding if the host doesn't allow that.
 	dial(ctx context.Context, network, address string) (net.Conn, error)
 	// lost returns the reason why the connection ended, or nil while it's open.
 	lost() error
@@ -36,14 +36,17 @@ type wire interface {
 //
 // We don't use rig's own SSH connection, because it isn't safe. It adds unknown host keys to known_hosts without
 // asking. An empty $SSH_KNOWN_HOSTS or ssh_config can turn verification off. If it can't open a session, it reconnects
-// without telling us, so checking the key beforehand doesn't help. sshWire verifies the host key of the connection that
-// it uses, and never reconnects.
+// without telling us, so checking the key beforehand doesn't help. sshWire verifies the host key of each connection that
+// it uses, and never replaces one: if one is lost, all end.
 type sshWire struct {
-	client *hopClient
+	client *hopClient  // the first connection
 	before []io.Closer // connections to the bastions, in order
 
-	spare   chan opening // sessions for the next commands
-	filling sync.Once
+	sessions *sessionPool
+	spare    chan opening // sessions for the next commands
+	filling  sync.Once
+
+	noForwarding atomic.Bool // sshd has refused TCP forwarding
 
 	alive context.Context // ends with the connection, and has the cause
 	cut   context.CancelCauseFunc
@@ -51,8 +54,29 @@ type sshWire struct {
 
 func newSSHWire(client *hopClient) *sshWire {
 	w := &sshWire{client: client, spare: make(chan opening, spareSessions)}
+	w.sessions = newSessionPool(client, w.connectAgain)
 	w.alive, w.cut = context.WithCancelCause(context.Background())
 	return w
+}
+
+// connectAgain opens another connection to the host, which ends with the first one.
+func (w *sshWire) connectAgain() (*hopClient, error) {
+	client, err := w.client.again(w.alive)
+	if err == nil && !sameKey(client.hostKey, w.client.hostKey) {
+		client.Close()
+		err = errors.New("a machine with another host key has responded")
+	}
+	if err != nil {
+		if gone := w.client.ping(); gone != nil {
+			return nil, gone
+		}
+		return nil, &noSessionError{fmt.Sprintf("sshd allows too few sessions in one connection, and opening another "+
+			"one failed: %v: set MaxSessions in sshd_config to 10", err)}
+	}
+	context.AfterFunc(w.alive, func() { client.Close() })
+	go w.watch(client)
+	go w.probe(client)
+	return client, nil
 }
 
 // connectSSH connects to the host through its bastions. It verifies the host keys of all of them.
@@ -99,15 +123,23 @@ func (c *Connector) connectThrough(ctx context.Context, hops []hop, dial dialFun
 	for _, client := range clients[:last] {
 		w.before = append(w.before, client)
 	}
-	go w.watch()
-	go w.probe()
+	go w.watch(w.client)
+	go w.probe(w.client)
 	return w, nil
 }
 
 // hopClient is a connection to a hop, after login.
 type hopClient struct {
 	*ssh.Client
-	conn *heardConn
+	conn    *heardConn
+	hostKey ssh.PublicKey
+	again   func(ctx context.Context) (*hopClient, error) // opens another connection in the same way
+}
+
+// ping waits until the host responds, or the connection ends.
+func (c *hopClient) ping() error {
+	_, _, err := c.SendRequest("keepalive@openssh.com", true, nil)
+	return err
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -154,17 +186,27 @@ func (c *Connector) login(limit *stopwatch, hop hop, known knownHosts, dial dial
 	// ssh.NewClientConn doesn't take a context, so close the connection when the context ends.
 	stopClosing := context.AfterFunc(limit.ctx, func() { conn.Close() })
 	keys := hostKeys{hop: hop, known: known}
+	client := &hopClient{conn: conn, again: func(ctx context.Context) (*hopClient, error) {
+		limit := newStopwatch(ctx, c.timeout())
+		defer limit.stop()
+		return c.login(limit, hop, known, dial)
+	}}
+	keepKey := sync.Once{} // the callback is also called for later key exchanges
 	sshConn, channels, requests, err := ssh.NewClientConn(conn, address, &ssh.ClientConfig{
-		User:              hop.user,
-		Auth:              []ssh.AuthMethod{ssh.PublicKeys(ids.signers...)},
-		HostKeyCallback:   keys.callback,
+		User: hop.user,
+		Auth: []ssh.AuthMethod{ids.authMethod()},
+		HostKeyCallback: func(name string, remote net.Addr, key ssh.PublicKey) error {
+			keepKey.Do(func() { client.hostKey = key })
+			return keys.callback(name, remote, key)
+		},
 		HostKeyAlgorithms: keys.algorithms(),
 	})
 	if !stopClosing() || err != nil {
 		conn.Close()
 		return nil, loginError(limit.ctx, hop, ids, err)
 	}
-	return &hopClient{ssh.NewClient(sshConn, channels, requests), conn}, nil
+	client.Client = ssh.NewClient(sshConn, channels, requests)
+	return client, nil
 }
 
 // UnreachableError means that a host doesn't accept connections, or doesn't respond.
@@ -228,6 +270,11 @@ func loginError(ctx context.Context, hop hop, ids *identities, err error) error 
 	case ctx.Err() != nil:
 		return &UnreachableError{fmt.Errorf("%w: the host accepts connections, but doesn't complete the SSH handshake",
 			context.Cause(ctx)), addressIn(err)}
+	case isRefusedLogin(err) && len(ids.untried()) > 0:
+		// Trying the others in new connections could make fail2ban lock the user out.
+		return fmt.Errorf("user %q: the host ended the login after %d keys (MaxAuthTries), so these weren't tried: %s: "+
+			"set keyPath to the right key, or to its public key if it's in the SSH agent",
+			hop.user, ids.offered, strings.Join(ids.untried(), ", "))
 	case isRefusedLogin(err):
 		return fmt.Errorf("user %q: the host accepts none of the keys (%s): add one to its authorized_keys, or set "+
 			"keyPath to another key", hop.user, ids.describe())
@@ -239,7 +286,7 @@ func loginError(ctx context.Context, hop hop, ids *identities, err error) error 
 // types for this.
 func isRefusedLogin(err error) bool {
 	return strings.Contains(err.Error(), "unable to authenticate") ||
-		strings.Contains(err.Error(), "Too many authentication failures")
+		strings.Contains(strings.ToLower(err.Error()), "too many authentication failures")
 }
 
 // errNoAnswer is the cause of a context that ended because a host took too long.
@@ -285,7 +332,7 @@ func (w *sshWire) whileAlive(ctx context.Context) (context.Context, context.Canc
 
 // StartProcess runs a command in its own session. If the connection ends, it returns immediately, for the same reason
 // as whileAlive.
-func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reader, stdout,
+func (w *sshWire) StartProcess(ctx context.Context, command string, stdin io.Reader, stdout,
 	stderr io.Writer) (protocol.Waiter, error) {
 	type started struct {
 		process protocol.Waiter
@@ -293,7 +340,7 @@ func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reade
 	}
 	result := make(chan started, 1)
 	go func() {
-		process, err := w.start(command, stdin, stdout, stderr)
+		process, err := w.start(ctx, command, stdin, stdout, stderr)
 		result <- started{process, err}
 	}()
 	select {
@@ -308,30 +355,13 @@ func (w *sshWire) StartProcess(_ context.Context, command string, stdin io.Reade
 // of two.
 const spareSessions = 2
 
-// opening waits until a session is open.
-type opening func() (*ssh.Session, error)
-
-// open opens a session in the background.
-func (w *sshWire) open() opening {
-	var session *ssh.Session
-	var err error
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		session, err = w.client.NewSession()
-	}()
-	return func() (*ssh.Session, error) {
-		<-done
-		return session, err
-	}
-}
-
 // start runs a command in a spare session. sshd may have refused or closed those a while ago, so the last attempt
 // uses a new one.
-func (w *sshWire) start(command string, stdin io.Reader, stdout, stderr io.Writer) (p protocol.Waiter, err error) {
+func (w *sshWire) start(ctx context.Context, command string, stdin io.Reader, stdout,
+	stderr io.Writer) (p protocol.Waiter, err error) {
 	w.filling.Do(func() {
 		for range spareSessions {
-			w.spare <- w.open()
+			w.spare <- w.sessions.openAhead()
 		}
 	})
 	for range spareSessions + 1 {
@@ -339,12 +369,18 @@ func (w *sshWire) start(command string, stdin io.Reader, stdout, stderr io.Write
 			return nil, w.lost()
 		}
 		next := <-w.spare
-		w.spare <- w.open()
+		w.spare <- w.sessions.openAhead()
 		if p, err = next.start(command, stdin, stdout, stderr); err == nil {
-			break
+			return p, nil
 		}
 	}
-	return p, err
+	if !errors.Is(err, errNoRoom) {
+		return nil, err
+	}
+	ctx, stop := w.whileAlive(ctx)
+	defer stop()
+	withLogin := opening(func() (*session, error) { return w.sessions.open(ctx) })
+	return withLogin.start(command, stdin, stdout, stderr)
 }
 
 // start only reads the input once the command is running.
@@ -358,12 +394,12 @@ func (o opening) start(command string, stdin io.Reader, stdout, stderr io.Writer
 	if stdin != nil {
 		// Don't use session.Stdin: Wait would return an error if the command exits without reading all of it.
 		if input, err = session.StdinPipe(); err != nil {
-			session.Close()
+			session.close()
 			return nil, fmt.Errorf("opening a session: %w", err)
 		}
 	}
 	if err := session.Start(command); err != nil {
-		session.Close()
+		session.close()
 		return nil, fmt.Errorf("starting a command: %w", err)
 	}
 	if stdin != nil {
@@ -379,11 +415,11 @@ func (o opening) start(command string, stdin io.Reader, stdout, stderr io.Writer
 const copyBuffer = 256 << 10
 
 // sshProcess is a running command.
-type sshProcess struct{ *ssh.Session }
+type sshProcess struct{ *session }
 
 // Wait returns nil for exit code 0 and an *ssh.ExitError for others.
 func (p *sshProcess) Wait() error {
-	defer p.Session.Close()
+	defer p.close()
 	return p.Session.Wait()
 }
 
@@ -394,18 +430,26 @@ func (p *sshProcess) Close() error {
 }
 
 func (w *sshWire) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if network == "tcp" && w.noForwarding.Load() {
+		return nil, errNoForwarding
+	}
 	ctx, stop := w.whileAlive(ctx)
 	defer stop()
 	channel, err := w.client.DialContext(ctx, network, address)
+	refused, ok := errors.AsType[*ssh.OpenChannelError](err)
+	if ok && network == "tcp" && refused.Reason == ssh.Prohibited {
+		w.noForwarding.Store(true)
+		return nil, errNoForwarding
+	}
 	if err != nil {
 		return nil, err
 	}
 	return withDeadlines(channel), nil
 }
 
-// watch waits for the end of the connection.
-func (w *sshWire) watch() {
-	err := w.client.Wait()
+// watch waits for the end of a connection.
+func (w *sshWire) watch(client *hopClient) {
+	err := client.Wait()
 	if err == nil || errors.Is(err, io.EOF) {
 		err = errors.New("the host closed the connection")
 	}
@@ -416,7 +460,7 @@ func (w *sshWire) watch() {
 // When the host has sent nothing for a while, probe sends a keepalive request. Any data from the host counts as a
 // response, because on a slow connection the request can wait behind other data. Time during which this process was
 // suspended counts too, because its locks on the host may have expired.
-func (w *sshWire) probe() {
+func (w *sshWire) probe(client *hopClient) {
 	ticks := time.NewTicker(keepAlive)
 	defer ticks.Stop()
 	asking := make(chan struct{}, 1)
@@ -426,7 +470,7 @@ func (w *sshWire) probe() {
 			return
 		case <-ticks.C:
 		}
-		silent := w.client.conn.silence()
+		silent := client.conn.silence()
 		if silent < keepAlive {
 			continue
 		}
@@ -437,7 +481,7 @@ func (w *sshWire) probe() {
 		select {
 		case asking <- struct{}{}:
 			go func() {
-				_, _, _ = w.client.SendRequest("keepalive@openssh.com", true, nil)
+				_ = client.ping()
 				<-asking
 			}()
 		default:

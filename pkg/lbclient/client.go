@@ -3,6 +3,7 @@
 package lbclient
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -81,8 +82,7 @@ func run(client *ssh.Client, request *wire.Request) (*wire.Response, error) {
 	if err := session.Start("ha-lb-helper"); err != nil {
 		return nil, err
 	}
-	response := &wire.Response{}
-	err = json.NewDecoder(io.LimitReader(out, wire.MaxResponse)).Decode(response)
+	response, err := readResponse(io.LimitReader(out, wire.MaxResponse))
 	switch {
 	case err != nil:
 		said, _ := io.ReadAll(io.LimitReader(stderr, maxStderr)) // report what arrived
@@ -93,4 +93,20 @@ func run(client *ssh.Client, request *wire.Request) (*wire.Response, error) {
 		return nil, errors.New("the response of ha-lb-helper has no report")
 	}
 	return response, nil
+}
+
+// readResponse skips everything before the JSON object, because the user's login shell can print a greeting.
+func readResponse(output io.Reader) (*wire.Response, error) {
+	r := bufio.NewReader(output)
+	for {
+		start, err := r.Peek(2)
+		if err != nil {
+			return nil, err
+		}
+		if string(start) == `{"` {
+			response := &wire.Response{}
+			return response, json.NewDecoder(r).Decode(response)
+		}
+		_, _ = r.Discard(1) // Peek has read it
+	}
 }

@@ -3,6 +3,7 @@ package lbclient
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"golang.org/x/crypto/ssh"
@@ -40,4 +41,13 @@ func TestRequestTimesOut(t *testing.T) {
 		t.Errorf("got %v, want %v", err, cause)
 	}
 	<-conn.closed
+}
+
+func TestResponseAfterGreeting(t *testing.T) {
+	for _, greeting := range []string{"", "Authorized use only {really}\n", "no newline"} {
+		response, err := readResponse(strings.NewReader(greeting + `{"report":{}}` + "\n"))
+		if err != nil || response.Report == nil {
+			t.Errorf("after %q: got %+v, %v", greeting, response, err)
+		}
+	}
 }

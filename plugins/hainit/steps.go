@@ -19,7 +19,7 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 		controlplane.CopyFiles("Copy files from the other controllers", cp),
 		machine.RunHooks(`Run "before" hooks`, s, hosts, "before"),
 		step.Together("Install k0s and packages", machine.InstallK0s("", s, release), loadbalancer.Install(lb)),
-		loadbalancer.AllowHAProxy("Allow HAProxy in SELinux and firewalld", lb),
+		loadbalancer.AllowHAProxy("Allow HAProxy in SELinux and firewalls", lb),
 		syncerinstall.InstallHelper("Install the syncer helper", syncer),
 		controlplane.Start("Start the first controller", cp),
 		lb.Add("configure-load-balancer", "Configure the load balancer", cp.ReservedServers, nil),

@@ -16,6 +16,9 @@ import (
 // are unreachable. Check also finds existing sections, which later steps need.
 func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, servers Servers) []error {
 	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		if h.block() == nil && h.Facts.Elevate == "" && !h.Facts.Socat { // only the first run has to ask
+			h.noForwarding = !h.Conn.Forwards(ctx)
+		}
 		var errs []error
 		for _, name := range h.missing() {
 			errs = append(errs, h.At(h.checkPackage(ctx, name)))

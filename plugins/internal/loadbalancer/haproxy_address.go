@@ -46,7 +46,7 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 				"set it to an address of a load balancer host", address, m.Conn.Name())}
 		}
 	}
-	if slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.Facts.Firewalld }) {
+	if slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.Facts.HasFirewall() }) {
 		return nil // a later step opens the ports
 	}
 	// NAT may forward the address to a load balancer.

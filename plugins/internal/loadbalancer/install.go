@@ -13,8 +13,8 @@ import (
 
 const haproxyPackage = "haproxy"
 
-// socatPackage connects to HAProxy's runtime socket if the SSH user isn't root. SSH can only forward the socket as that
-// user, who may not open it.
+// socatPackage connects to HAProxy's runtime socket if sshd doesn't allow forwarding, or if the SSH user isn't root. SSH
+// can only forward the socket as that user, who may not open it.
 const socatPackage = "socat"
 
 // installed reports whether the host has an HAProxy service, which every distribution's package includes.
@@ -29,7 +29,7 @@ func (h *HAProxyMachine) missing() []string {
 	if !h.installed() {
 		packages = append(packages, haproxyPackage)
 	}
-	if h.Facts.Sudo && !h.Facts.Socat {
+	if (h.Facts.Elevate != "" || h.noForwarding) && !h.Facts.Socat {
 		packages = append(packages, socatPackage)
 	}
 	if h.needsKeepalived {
@@ -86,14 +86,14 @@ func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine) error {
 	return nil
 }
 
-// permission is something that SELinux or firewalld has to allow.
+// permission is something that SELinux or a firewall has to allow.
 type permission struct {
 	title string
 	check shell.Command // succeeds if it's already allowed
 	allow shell.Command // also takes effect after a reboot
 }
 
-// permissions returns the permissions that a load balancer host needs. Without SELinux and firewalld, there are none.
+// permissions returns the permissions that a load balancer host needs. Without SELinux and a firewall, it has all.
 func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []permission {
 	var list []permission
 	if facts.SELinux == "enforcing" || facts.SELinux == "permissive" {
@@ -123,6 +123,39 @@ func permissions(facts *host.Facts, ports config.Ports, virtualAddress bool) []p
 				"firewall-cmd -q --permanent --add-protocol=vrrp"),
 		})
 	}
+	if facts.UFW {
+		list = append(list, ufwPermissions(ports, virtualAddress)...)
+	}
+	return list
+}
+
+// ufwAllows succeeds if a rule allows connections to $port. The user's own rule counts, even if it only allows some
+// sources, because ours would allow all.
+const ufwAllows = `ufw status | grep -vE ' (OUT|FWD) ' | grep -qE "(^|[ ,])$port(,[0-9,:]+)?(/tcp)? .*(ALLOW|LIMIT)"`
+
+// ufwAllowVRRP needs ufw 0.36.2.
+const ufwAllowVRRP = `ufw allow proto vrrp from any to any comment kubectl-ha || {
+	echo 'add "-A ufw-before-input -p 112 -j ACCEPT" to /etc/ufw/before.rules, and run "ufw reload"' >&2
+	exit 1
+}`
+
+// ufwPermissions returns the permissions that a load balancer host needs in ufw.
+func ufwPermissions(ports config.Ports, virtualAddress bool) []permission {
+	var list []permission
+	for _, port := range ports.List() {
+		list = append(list, permission{
+			title: fmt.Sprintf("ufw: port %d", port),
+			check: shell.Script(ufwAllows).With("port", port),
+			allow: shell.Format("ufw allow %s/tcp comment kubectl-ha", port),
+		})
+	}
+	if virtualAddress {
+		list = append(list, permission{
+			title: "ufw: VRRP",
+			check: shell.Script("grep -qE '^-A .*-p (112|vrrp) .*ACCEPT' /etc/ufw/user.rules /etc/ufw/before.rules"),
+			allow: shell.Script(ufwAllowVRRP),
+		})
+	}
 	return list
 }
 
@@ -137,7 +170,7 @@ func (lb *LoadBalancer) denied(ctx context.Context, h *HAProxyMachine) []permiss
 	return list
 }
 
-// AllowHAProxy allows HAProxy's connections in SELinux and firewalld.
+// AllowHAProxy allows HAProxy's connections in SELinux, firewalld and ufw.
 func AllowHAProxy(title string, lb *LoadBalancer) step.Step {
 	return lb.onHosts(step.Step{
 		ID:    "allow-haproxy",

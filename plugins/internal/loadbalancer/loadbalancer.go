@@ -47,6 +47,7 @@ type HAProxyMachine struct {
 	failed    atomic.Bool       // the run continues without it, see TolerateFailed
 
 	needsKeepalived bool // for the virtual address; set by checkVirtualAddress
+	noForwarding    bool // sshd is known not to allow it; set by Check
 }
 
 // At adds the host to an error that doesn't name it yet.

@@ -93,6 +93,7 @@ func TestPermissions(t *testing.T) {
 		"nothing":                    {host.Facts{SELinux: "disabled"}, ""},
 		"SELinux":                    {host.Facts{SELinux: "enforcing"}, "SELinux: haproxy_connect_any"},
 		"SELinux in permissive mode": {host.Facts{SELinux: "permissive"}, "SELinux: haproxy_connect_any"},
+		"ufw":                        {host.Facts{UFW: true}, "ufw: port 6443, ufw: port 8132, ufw: port 9443, ufw: VRRP"},
 		"SELinux and firewalld": {
 			host.Facts{SELinux: "enforcing", Firewalld: true},
 			"SELinux: haproxy_connect_any, firewalld: port 6443, firewalld: port 8132, firewalld: port 9443, firewalld: VRRP",
@@ -176,15 +177,15 @@ func TestInstallHAProxy(t *testing.T) {
 		},
 		"HAProxy is installed": {func(h *machinetest.Conn) { h.State.Services["haproxy"] = "active" }, "", ""},
 		"sudo needs socat for HAProxy's socket": {
-			func(h *machinetest.Conn) { h.State.Sudo = true }, "root@10.10.4.10:22: install the packages haproxy, socat (apt)", "install haproxy socat",
+			func(h *machinetest.Conn) { h.State.Elevate = "sudo" }, "root@10.10.4.10:22: install the packages haproxy, socat (apt)", "install haproxy socat",
 		},
 		"only HAProxy is installed": {
-			func(h *machinetest.Conn) { h.State.Services["haproxy"], h.State.Sudo = "inactive", true },
+			func(h *machinetest.Conn) { h.State.Services["haproxy"], h.State.Elevate = "inactive", "sudo" },
 			"root@10.10.4.10:22: install the package socat (apt)", "install socat",
 		},
 		"both are installed": {
 			func(h *machinetest.Conn) {
-				h.State.Services["haproxy"], h.State.Sudo, h.State.Socat = "active", true, true
+				h.State.Services["haproxy"], h.State.Elevate, h.State.Socat = "active", "sudo", true
 			}, "", "",
 		},
 	} {
@@ -212,7 +213,9 @@ func TestInstallHAProxy(t *testing.T) {
 	t.Run("preflight finds unavailable packages", func(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		h := w.Hosts["10.10.4.10"]
-		h.State.Sudo, h.NoPackages = true, true
+		h.State.Elevate, h.NoPackages = "sudo", true
+		machinetest.ExpectProblems(t, balanced(t, w).Check(t.Context(), nil, nil), `package "haproxy"`, `package "socat"`)
+		h.State.Elevate, h.NoForwarding = "", true
 		machinetest.ExpectProblems(t, balanced(t, w).Check(t.Context(), nil, nil), `package "haproxy"`, `package "socat"`)
 	})
 }

@@ -28,6 +28,7 @@ type Conn interface {
 	PackageAvailable(ctx context.Context, name string) (bool, error)
 	InstallPackages(ctx context.Context, names ...string) error
 	Service(name string) Service
+	Forwards(ctx context.Context) bool
 	Close() error
 }
 

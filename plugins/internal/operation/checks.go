@@ -166,6 +166,7 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 	var routes []route
 	toController := func(from machine.Conn, m *controlplane.Controller, port int) {
 		r := route{from: from, target: m.Conn, to: netip.AddrPortFrom(m.Address, uint16(port)).String()}
+		r.fix = allowPort(m.Machine, port)
 		if m.Entry.Address() != m.Address.String() {
 			r.guess = m.Conn.Name()
 		}
@@ -193,7 +194,7 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 		for _, m := range machine.FilterNew(op.Hosts()) {
 			for _, port := range all {
 				if m != op.ControlPlane.Seed.Machine && (m.Entry.IsController() || port != ports.ControllerJoin) {
-					routes = append(routes, route{from: m.Conn,
+					routes = append(routes, route{from: m.Conn, fix: allowPort(op.ControlPlane.Seed.Machine, port),
 						to: netip.AddrPortFrom(op.ControlPlane.Seed.Address, uint16(port)).String()})
 				}
 			}
@@ -206,8 +207,8 @@ func (op *Operation) CheckRoutes(ctx context.Context) []error {
 			}
 		}
 		// A virtual IP may only appear once HAProxy is running, so test the address only if the host already has it.
-		// firewalld's ports are opened in a later step.
-		if address, err := netip.ParseAddr(op.LoadBalancer.Config.Address); err == nil && !h.Facts.Firewalld &&
+		// The firewall's ports are opened in a later step.
+		if address, err := netip.ParseAddr(op.LoadBalancer.Config.Address); err == nil && !h.Facts.HasFirewall() &&
 			slices.Contains(h.Facts.Addresses, address.Unmap()) {
 			for _, m := range machine.FilterNew(op.Hosts()) {
 				needed := all
@@ -236,6 +237,19 @@ type route struct {
 	to     string
 	target machine.Conn // the host with that address; may be nil
 	guess  string       // the host, if the file doesn't contain its address
+	fix    string       // from allowPort
+}
+
+// allowPort returns the end of an error: the command that opens a port in the host's firewall, if it has one.
+func allowPort(m *machine.Machine, port int) string {
+	switch {
+	case m.Facts.UFW:
+		return fmt.Sprintf(": on %s, run `ufw allow %d/tcp`", m.Name(), port)
+	case m.Facts.Firewalld:
+		return fmt.Sprintf(": on %s, run `firewall-cmd --permanent --add-port=%d/tcp && firewall-cmd --reload`",
+			m.Name(), port)
+	}
+	return ""
 }
 
 func (r route) check(ctx context.Context) error {
@@ -255,8 +269,8 @@ func (r route) check(ctx context.Context) error {
 	}
 	if r.guess != "" {
 		return fmt.Errorf("%s: it can't connect to %s, the address found on %s: set privateAddress to another one, "+
-			"or allow that in the firewalls between them (%w)", r.from.Name(), r.to, r.guess, err)
+			"or allow that in the firewalls between them (%w)%s", r.from.Name(), r.to, r.guess, err, r.fix)
 	}
-	return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)", r.from.Name(), r.to,
-		err)
+	return fmt.Errorf("%s: it can't connect to %s: allow that in the firewalls between them (%w)%s", r.from.Name(),
+		r.to, err, r.fix)
 }

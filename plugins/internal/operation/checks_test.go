@@ -229,6 +229,9 @@ func TestCheckRoutes(t *testing.T) {
 		"root@10.10.4.10:22: it can't connect to 10.10.2.2:6443",
 		"root@10.10.20.2:22: it can't connect to 10.10.4.10:8132",
 	)
+	w.Hosts["10.10.1.2"].State.UFW, w.Hosts["10.10.2.2"].State.Firewalld = true, true
+	machinetest.ExpectProblems(t, inspected(t, w, nil, nil).CheckRoutes(t.Context()),
+		"run `ufw allow 2380/tcp`", "run `firewall-cmd --permanent --add-port=6443/tcp && firewall-cmd --reload`", ":8132")
 	w.Hosts["10.10.2.2"].Fail["run true"] = host.ErrDisconnected
 	machinetest.ExpectProblems(t, inspected(t, w, nil, nil).CheckRoutes(t.Context()), ":2380", "ops@10.10.2.2:22: connection lost", ":8132")
 	// The file doesn't have the second controller's own address.

@@ -36,6 +36,7 @@ const sudoersPath = "/etc/sudoers.d/zz-kubectl-ha-syncer"
 // access is the current state of the syncer's SSH access to a load balancer.
 type access struct {
 	user     string
+	doas     bool            // the host uses doas instead of sudo
 	file     string          // the user's authorized_keys
 	keys     []byte          // content of file; empty if it doesn't exist
 	sudoers  []byte          // content of sudoersPath; nil if it doesn't exist
@@ -53,8 +54,9 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 			"connects to")
 	}
 	a := &access{user: user, address: netip.AddrPortFrom(address.Unmap(), uint16(sshPort(h)))}
+	a.doas = h.Facts.Elevate == "doas"
 	if a.user == "" {
-		if a.user, err = h.Conn.Output(ctx, shell.Script(`echo "${SUDO_USER:-root}"`), nil); err != nil {
+		if a.user, err = h.Conn.Output(ctx, shell.Script(`echo "${SUDO_USER:-${DOAS_USER:-root}}"`), nil); err != nil {
 			return nil, err
 		}
 		if !config.IsUserName(a.user) { // it becomes part of the syncer's flags
@@ -130,16 +132,20 @@ func (a *access) knownHosts() string {
 // keyLine returns the line in authorized_keys that allows the key to run the helper, and nothing else.
 func (a *access) keyLine(key ssh.PublicKey) string {
 	command := helperPath
-	if a.user != "root" {
+	switch {
+	case a.user == "root":
+	case a.doas:
+		command = "doas -n " + helperPath
+	default:
 		command = "sudo -n " + helperPath
 	}
 	return fmt.Sprintf("restrict,command=%q %s %s", command, bytes.TrimSpace(ssh.MarshalAuthorizedKey(key)), keyMarker)
 }
 
 // sudoersRule returns a rule that allows the user to run the helper as root, without arguments. For root, it returns
-// nil.
+// nil. It also does for doas, whose only file we don't change.
 func (a *access) sudoersRule() []byte {
-	if a.user == "root" {
+	if a.user == "root" || a.doas {
 		return nil
 	}
 	return fmt.Appendf(nil, "# Lets the syncer's SSH key in %s run the helper.\n%s ALL=(root) NOPASSWD: %s \"\"\n",

@@ -95,6 +95,10 @@ func TestAccess(t *testing.T) {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	}
+	doas := &access{user: "ops", doas: true}
+	if line := doas.keyLine(key); !strings.Contains(line, `command="doas -n /usr/`) || doas.sudoersRule() != nil {
+		t.Errorf("with doas: got %q and the rule %q", line, doas.sudoersRule())
+	}
 	if lines := ops.lines("lb", key); len(lines) != 2 {
 		t.Errorf("got changes %q", lines)
 	}

@@ -38,6 +38,8 @@ type Conn struct {
 	OnStop func()
 	// NoPackages means that no package is available.
 	NoPackages bool
+	// NoForwarding means that sshd doesn't allow forwarding.
+	NoForwarding bool
 	// Fail contains errors to return, by the action's line in the log.
 	Fail  map[string]error
 	Files map[string]string
@@ -217,6 +219,9 @@ func (h *Conn) DialContext(_ context.Context, network, address string) (net.Conn
 	}
 	return nil, fmt.Errorf("dialing %s from %s: connection refused", address, h.name)
 }
+
+// Forwards returns the opposite of NoForwarding.
+func (h *Conn) Forwards(context.Context) bool { return !h.NoForwarding }
 
 // Lock returns LockErr.
 func (h *Conn) Lock(context.Context, string) (func() error, error) {

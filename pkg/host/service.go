@@ -103,9 +103,17 @@ func (s *Service) Enable(ctx context.Context) error {
 	})
 }
 
+// disableInOpenRC removes the service $1 from the runlevels that have it. For any other, `rc-update del` fails.
+const disableInOpenRC = `cd /etc/runlevels && for level in *; do
+	[ ! -L "$level/$1" ] || rc-update del "$1" "$level" || exit
+done`
+
 // Disable keeps the service from starting at boot.
 func (s *Service) Disable(ctx context.Context) error {
 	return s.do(ctx, "disabling", func(m initsystem.ServiceManager) error {
+		if managerName(m) == "openrc" {
+			return s.host.Stream(ctx, shell.Script(disableInOpenRC, s.name), nil, nil)
+		}
 		return m.DisableService(ctx, s.host.runner(endOnCancel), s.name)
 	})
 }

@@ -19,7 +19,8 @@ const formerDir = "/etc/k0s/kubectl-ha.former"
 // deleted it, or if someone has installed another binary, the saved settings are void.
 //
 // Once all members run a newer minor version of etcd, they store that as the cluster's version, and the older etcd
-// refuses their data. This searches the database for it, because etcd may not be running.
+// refuses their data. This searches the database for it, because etcd may not be running. BusyBox's grep ignores
+// the rest of a line after a null byte.
 const formerChecks = `dir=` + formerDir + ` marker=$data/kubectl-ha.update
 identify() { stat -L -c 'binary %s %Y' "$@"; }
 etcd_version() { "$data/bin/etcd" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\).*/\1/p'; }
@@ -27,7 +28,7 @@ interrupted() { [ -d "$dir" ] && grep -qsxF "$(identify "$binary")" "$marker"; }
 etcd_upgraded() {
 	version=$(etcd_version)
 	[ -n "$version" ] && ! grep -qxF -e "etcd $version" -e 'etcd ' "$marker" &&
-		grep -qsF "clusterVersion$version." "$data/etcd/member/snap/db"
+		tr '\0' '\n' 2>/dev/null <"$data/etcd/member/snap/db" | grep -qF "clusterVersion$version."
 }
 `
 

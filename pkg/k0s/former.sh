@@ -72,7 +72,11 @@ restore)
 		mv -f "$binary.part" "$binary"
 	fi
 	# `k0s install --force` first disables the service. This also reloads its unit.
-	[ ! -d /run/systemd/system ] || systemctl -q enable "$service"
+	if [ -d /run/systemd/system ]; then
+		systemctl -q enable "$service"
+	elif [ -x "/etc/init.d/$service" ]; then
+		rc-update -q add "$service" default
+	fi
 	;;
 drop)
 	rm -rf "$dir.part"

@@ -61,7 +61,7 @@ func (cp *ControlPlane) Members(s *health.Snapshot) ([]etcd.Member, []error) {
 		return nil, cp.NoQuorum(s)
 	}
 	if !cp.Seed.Running() { // the steps need it for the API and the Lease
-		err := errors.New("`k0s status` doesn't respond: wait until k0s has started, or see `journalctl -u k0scontroller`")
+		err := fmt.Errorf("`k0s status` doesn't respond: wait until k0s has started, or see `%s`", cp.Seed.LogCommand())
 		return nil, []error{cp.Seed.At(err)}
 	}
 	return s.Etcd.Views[cp.Seed.Seen.MemberID].Members, nil

@@ -27,7 +27,7 @@ func (s *Settings) AwaitStart(ctx context.Context, m *Machine, what string,
 	if err == nil || errors.Is(err, host.ErrDisconnected) {
 		return err
 	}
-	return fmt.Errorf("%w: see `journalctl -u %s` on %s", err, m.ServiceName(), m.Conn.Name())
+	return fmt.Errorf("%w: see `%s` on %s", err, m.LogCommand(), m.Conn.Name())
 }
 
 // awaitUnless calls crashing at an interval, because reading the log is expensive.

@@ -149,6 +149,14 @@ func (m *Machine) ServiceName() string {
 	return k0s.WorkerService
 }
 
+// LogCommand returns the command that shows k0s's log on the host.
+func (m *Machine) LogCommand() string {
+	if m.Facts.InitSystem == "openrc" {
+		return "less " + k0s.OpenRCLog
+	}
+	return "journalctl -u " + m.ServiceName()
+}
+
 // Installed reports whether the host had a k0s service, running or not, when it was inspected.
 func (m *Machine) Installed() bool {
 	state := m.Facts.Services[m.ServiceName()]

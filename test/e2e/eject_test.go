@@ -127,7 +127,7 @@ func (s *site) checkEjected(name string, left ...string) {
 // checkClean checks that the removal left no files, services or processes of k0s on the host.
 func (s *site) checkClean(name string) {
 	s.t.Helper()
-	if found := s.sh(name, "ls -A /var/lib/k0s 2>/dev/null; ls -d /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/*.token /etc/systemd/system/k0s*.service "+
+	if found := s.sh(name, "ls -A /var/lib/k0s 2>/dev/null; ls -d /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/*.token /etc/systemd/system/k0s*.service /etc/init.d/k0s* "+
 		"2>/dev/null; pgrep -a 'k0s|etcd|kube-apiserver' || true"); found != "" {
 		s.t.Errorf("leftovers on %s:\n%s", name, found)
 	}

@@ -166,7 +166,11 @@ func (s *site) checkRoot(t *testing.T, h *host.Conn) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if facts.InitSystem != "systemd" || facts.PackageManager != "apt" || facts.ListeningTCP[22] != "sshd" ||
+	system := "systemd apt"
+	if facts.Hostname == "alpine" {
+		system = "openrc "
+	}
+	if facts.InitSystem+" "+facts.PackageManager != system || facts.ListeningTCP[22] != "sshd" ||
 		facts.ClockOffset.Abs() > facts.ClockOffsetError {
 		t.Errorf("facts %+v", facts)
 	}

@@ -49,7 +49,7 @@ func (s *site) putHostFiles() {
 				return
 			}
 			defer files.Close()
-			if _, err = h.Exec(s.t.Context(), "tar -x -C / && systemctl daemon-reload", files); err != nil {
+			if _, err = h.Exec(s.t.Context(), "tar -x -C / && { [ ! -d /run/systemd/system ] || systemctl daemon-reload; }", files); err != nil {
 				s.t.Errorf("%s: %v", h.Name(), err)
 			}
 		})

@@ -172,11 +172,11 @@ func TestSaveAndLoadRecord(t *testing.T) {
 }
 
 func TestImageContextIsReproducible(t *testing.T) {
-	one, err := imageContext()
+	one, err := imageContext("image")
 	if err != nil {
 		t.Fatal(err)
 	}
-	two, err := imageContext()
+	two, err := imageContext("image")
 	if err != nil || !bytes.Equal(one, two) {
 		t.Fatalf("two archives differ (%v)", err)
 	}

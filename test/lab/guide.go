@@ -37,7 +37,7 @@ func Worker(n int) HostSpec {
 }
 
 // ParseHost parses a host from a command line. The host is NAME=OCTET.OCTET, or only the name of one of the hosts above. The
-// options ":bare", ":haproxy", ":rpm" and ":private" can follow.
+// options ":bare", ":haproxy", ":rpm", ":hardened", ":alpine" and ":private" can follow.
 func ParseHost(text string) (HostSpec, error) {
 	parts := strings.Split(text, ":")
 	name, octets, given := strings.Cut(parts[0], "=")
@@ -56,10 +56,11 @@ func ParseHost(text string) (HostSpec, error) {
 		switch option {
 		case "private":
 			host.Private = true
-		case string(Bare), string(HAProxy), string(RPM):
+		case string(Bare), string(HAProxy), string(RPM), string(Hardened), string(Alpine):
 			host.Flavour = Flavour(option)
 		default:
-			return HostSpec{}, fmt.Errorf("host %q: option %q: use %s, %s, %s or private", text, option, Bare, HAProxy, RPM)
+			return HostSpec{}, fmt.Errorf("host %q: option %q: use %s, %s, %s, %s, %s or private", text, option,
+				Bare, HAProxy, RPM, Hardened, Alpine)
 		}
 	}
 	return host, host.validate()

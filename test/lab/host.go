@@ -47,6 +47,14 @@ func (h *Host) Flavour() Flavour { return h.hostRecord.Flavour }
 // Container returns the name of the host's container.
 func (h *Host) Container() string { return h.container }
 
+// bash returns the shell for the lab's own commands.
+func (h *Host) bash() string {
+	if h.Flavour() == Alpine {
+		return "/usr/local/lib/lab/bash" // where other programs don't find it
+	}
+	return "bash"
+}
+
 // create creates and starts the host's container, and waits for sshd.
 func (h *Host) create(ctx context.Context) error {
 	keys, err := readKeys(h.lab.dir, h.Name())
@@ -98,7 +106,7 @@ func (h *Host) waitForSSH(ctx context.Context) error {
 		}
 	}
 	const wait = `until (exec 3<>/dev/tcp/127.0.0.1/22 && read -r -t 5 banner <&3) 2>/dev/null; do sleep 0.1; done`
-	_, err = docker(ctx, nil, "exec", h.container, "bash", "-c", wait)
+	_, err = docker(ctx, nil, "exec", h.container, h.bash(), "-c", wait)
 	return err
 }
 
@@ -211,7 +219,7 @@ func (h *Host) Stream(ctx context.Context, command string, stdin io.Reader, stdo
 	if stdin != nil {
 		args = append(args, "--interactive")
 	}
-	cmd := exec.CommandContext(ctx, "docker", append(args, h.container, "bash", "-c", command)...)
+	cmd := exec.CommandContext(ctx, "docker", append(args, h.container, h.bash(), "-c", command)...)
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
 	err := cmd.Run()

@@ -20,7 +20,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab/internal/filelock"
 )
 
-//go:embed all:image
+//go:embed all:image all:variants
 var imageFiles embed.FS
 
 const (
@@ -39,7 +39,7 @@ func Image(ctx context.Context, stateDir string, log io.Writer, flavours ...Flav
 	if err != nil {
 		return nil, err
 	}
-	buildContext, err := imageContext()
+	buildContext, err := imageContext("image")
 	if err != nil {
 		return nil, err
 	}
@@ -71,6 +71,25 @@ func Image(ctx context.Context, stateDir string, log io.Writer, flavours ...Flav
 	}
 	fmt.Fprintf(log, "lab: built the hosts' images in %s\n", time.Since(start).Round(time.Second))
 	return tags, nil
+}
+
+// variantImage returns the tag of the image for a flavour in the folder variants. It builds the image from the bare one,
+// unless that was done before.
+func variantImage(ctx context.Context, stateDir, bare string, flavour Flavour, log io.Writer) (string, error) {
+	buildContext, err := imageContext("variants/" + string(flavour))
+	if err != nil {
+		return "", err
+	}
+	tag := imageTags(append([]byte(bare), buildContext...), []Flavour{flavour})[flavour]
+	unlock, err := filelock.Lock(filepath.Join(stateDir, "image.lock"))
+	if err != nil {
+		return "", err
+	}
+	defer unlock()
+	if haveImage(ctx, tag) {
+		return tag, nil
+	}
+	return tag, buildImage(ctx, buildContext, bare, flavour, tag, log)
 }
 
 // RemoveImages removes all images that this package has built on this machine, except those that a container uses.
@@ -114,11 +133,11 @@ func buildTarget(f Flavour) string {
 	return string(f)
 }
 
-// imageContext returns the embedded folder as a tar archive. The same files result in the same archive. Scripts are executable.
-func imageContext() ([]byte, error) {
+// imageContext returns an embedded folder as a tar archive. The same files result in the same archive. Scripts are executable.
+func imageContext(folder string) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
-	root, err := fs.Sub(imageFiles, "image")
+	root, err := fs.Sub(imageFiles, folder)
 	if err != nil {
 		return nil, fmt.Errorf("reading the image's files: %w", err)
 	}

@@ -51,6 +51,14 @@ func Up(ctx context.Context, config Config) (*Lab, error) {
 			return nil, fmt.Errorf("lab %s: %w", config.Name, err)
 		}
 	}
+	for _, flavour := range []Flavour{Hardened, Alpine} {
+		if !needs(flavour) {
+			continue
+		}
+		if tags[flavour], err = variantImage(ctx, stateDir, tags[Bare], flavour, log); err != nil {
+			return nil, fmt.Errorf("lab %s: %w", config.Name, err)
+		}
+	}
 	given, err := findPrivileges(ctx, stateDir, tags[Bare])
 	if err != nil {
 		return nil, err

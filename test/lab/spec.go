@@ -20,6 +20,12 @@ const (
 	// RPM is a server that's similar to RHEL: it has dnf instead of apt-get, and runs firewalld. dnf can install HAProxy and
 	// keepalived without a network.
 	RPM Flavour = "rpm"
+	// Hardened is a bare server with Debian 13 and settings from the CIS benchmarks. sshd allows no forwarding and one
+	// session in each connection. ufw only allows SSH, /tmp has noexec, the umask is 027, and logins print a greeting.
+	Hardened Flavour = "hardened"
+	// Alpine is a server that's similar to Alpine Linux: it has OpenRC, BusyBox's tools and doas, but no bash. sshd allows
+	// no TCP forwarding. It has no package manager, so HAProxy is installed, but not running.
+	Alpine Flavour = "alpine"
 	// K0s is a bare server with a k0s executable, which isn't running.
 	K0s Flavour = "k0s"
 )
@@ -99,9 +105,10 @@ func (h HostSpec) validate() error {
 		errs = append(errs, fmt.Errorf("host %s: octets %d.%d are the network's own", h.Name, h.Octets[0], h.Octets[1]))
 	}
 	switch h.Flavour {
-	case "", Bare, HAProxy, RPM, K0s:
+	case "", Bare, HAProxy, RPM, Hardened, Alpine, K0s:
 	default:
-		errs = append(errs, fmt.Errorf("host %s: flavour %q: use %s, %s, %s or %s", h.Name, h.Flavour, Bare, HAProxy, RPM, K0s))
+		errs = append(errs, fmt.Errorf("host %s: flavour %q: use %s, %s, %s, %s, %s or %s", h.Name, h.Flavour,
+			Bare, HAProxy, RPM, Hardened, Alpine, K0s))
 	}
 	return errors.Join(errs...)
 }

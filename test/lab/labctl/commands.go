@@ -66,7 +66,8 @@ func (p *program) up() *cobra.Command {
 		Short: "Create a lab; by default, with the guide's three controllers and its load balancer",
 		Long: "Create a lab. By default, it has the guide's three controllers and its load balancer.\n\n" +
 			"HOST is \"guide\" (all four of them), one of the guide's names, cp4 to cp7, haproxy-2, worker-1 to worker-9,\n" +
-			"or NAME=OCTET.OCTET. Options follow a colon: \"haproxy\" runs HAProxy, \"rpm\" is similar to RHEL, and a\n" +
+			"or NAME=OCTET.OCTET. Options follow a colon: \"haproxy\" runs HAProxy, \"rpm\" is similar to RHEL,\n" +
+			"\"alpine\" to Alpine Linux, \"hardened\" has settings from the CIS benchmarks, and a\n" +
 			"\"private\" host can only be reached from other hosts.",
 		Example: "  labctl up\n  labctl up guide cp4 worker-1\n  labctl up --name edge --subnet 10.11.0.0/16 a=0.2 b=1.2:private lb=4.10:haproxy",
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -15,15 +15,15 @@ import (
 var errNoForwarding = errors.New("sshd doesn't allow TCP forwarding")
 
 // relayScript connects to the host $1 and port $2, and prints one byte. Then it copies between the connection and its
-// own input and output, until one side closes. Only Alpine's variant of BusyBox's nc has -v, and it needs that to
-// report errors.
+// own input and output, until one side closes. Only Alpine's variant of BusyBox's nc has -v. It needs two to report a
+// refused connection.
 const relayScript = `copy='printf + >&5; (exec <&4 >&3 2>/dev/null 5>&-; cat; kill $$) & exec cat <&3 >&5'
 exec 4<&0 5>&1
 if command -v bash >/dev/null; then
 	exec bash --norc -c 'exec 3<>"/dev/tcp/$1/$2" || exit; '"$copy" bash "$@"
 fi
 case $(busybox nc --help 2>&1) in
-*'-e PROG'*Verbose*) set -- -v "$@" ;;
+*'-e PROG'*Verbose*) set -- -vv "$@" ;;
 *'-e PROG'*) ;;
 *) echo 'install bash, or set AllowTcpForwarding in sshd_config' >&2 && exit 127 ;;
 esac
@@ -65,13 +65,12 @@ func relayError(err error) error {
 	if !ok {
 		return err
 	}
-	stderr := strings.TrimSpace(failed.Stderr)
-	lastLine := stderr[strings.LastIndexByte(stderr, '\n')+1:]
 	if failed.ExitCode == exitNotFound {
-		return fmt.Errorf("%w: %s", errNoForwarding, lastLine)
+		return fmt.Errorf("%w: %s", errNoForwarding, failed.detail())
 	}
-	parts := strings.Split(lastLine, ": ")
-	return errors.New(cmp.Or(parts[len(parts)-1], failed.detail()))
+	parts := strings.Split(failed.Stderr, ": ")
+	cause, _, _ := strings.Cut(parts[len(parts)-1], "\n")
+	return errors.New(cmp.Or(cause, failed.detail()))
 }
 
 // Forwards reports whether sshd allows forwarding. Without it, DialContext can't connect to Unix sockets.

@@ -234,7 +234,9 @@ func TestObjectsMatchKustomize(t *testing.T) {
 		u := unstructured.Unstructured{Object: plain}
 		want[u.GetKind()+" "+u.GetNamespace()+" "+u.GetName()] = plain
 	}
-	objects, err := Objects(Settings{Image: "ghcr.io/kubectl-ha/ha-syncer:dev", LoadBalancers: []string{"root@10.10.4.10"}})
+	objects, err := Objects(Settings{
+		Image: "ghcr.io/kubectl-ha/ha-syncer:dev", LoadBalancers: []string{"root@10.10.4.10"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

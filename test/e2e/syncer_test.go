@@ -49,7 +49,8 @@ const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
 func (s *site) askForSyncer(more string) string {
 	s.t.Helper()
 	archive := s.path("ha-syncer.tar")
-	command := exec.Command("go", "run", "../../manifests/image", "-o", archive, "-name", "ghcr.io/kubectl-ha/ha-syncer:e2e", "linux/"+runtime.GOARCH+"="+haSyncer)
+	command := exec.Command("go", "run", "../../manifests/image", "-o", archive,
+		"-name", "ghcr.io/kubectl-ha/ha-syncer:e2e", "linux/"+runtime.GOARCH+"="+haSyncer)
 	if out, err := command.CombinedOutput(); err != nil {
 		s.t.Fatalf("making the image: %v\n%s", err, out)
 	}

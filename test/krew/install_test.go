@@ -47,7 +47,8 @@ func TestInstall(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := g.MakeRelease(t.Context(), root, fromServer, []string{runtime.GOOS + "/" + runtime.GOARCH}); err != nil {
+		platforms := []string{runtime.GOOS + "/" + runtime.GOARCH}
+		if err := g.MakeRelease(t.Context(), root, fromServer, platforms); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -106,7 +106,7 @@ func TestArchiveContainsBinaryForEachArchitecture(t *testing.T) {
 
 func TestWithRegistry(t *testing.T) {
 	for name, want := range map[string]string{
-		"example/ha-syncer:test":       "docker.io/example/ha-syncer:test",
+		"example/ha-syncer:test":          "docker.io/example/ha-syncer:test",
 		"ghcr.io/kubectl-ha/ha-syncer:v1": "ghcr.io/kubectl-ha/ha-syncer:v1",
 		"registry:5000/ha-syncer:v1":      "registry:5000/ha-syncer:v1",
 		"localhost/ha-syncer:v1":          "localhost/ha-syncer:v1",

@@ -76,7 +76,7 @@ func (r Release) download(ctx context.Context, name, field string) (machine.File
 	from := r.files[name]
 	file, err := machine.Cached(ctx, r.web, from.url, from.sha256, path.Join(version.Short(), name))
 	if err != nil {
-		return file, fmt.Errorf("%w: try again, or copy the file to this machine and set %s", err, field)
+		return file, fmt.Errorf("%w; to use a file on this machine instead, set %s", err, field)
 	}
 	return file, nil
 }

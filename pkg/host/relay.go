@@ -73,7 +73,8 @@ func relayError(err error) error {
 	return errors.New(cmp.Or(cause, failed.detail()))
 }
 
-// Forwards reports whether sshd allows forwarding. Without it, DialContext can't connect to Unix sockets.
+// Forwards reports whether sshd allows forwarding. Without it, DialContext can't connect to Unix sockets. If ctx has
+// ended, it only reports false if sshd has refused before.
 func (h *Conn) Forwards(ctx context.Context) bool {
 	conn, err := h.wire.dial(ctx, "tcp", "127.0.0.1:1")
 	if err == nil {

@@ -238,6 +238,23 @@ func Problems(err error) []error {
 // DialTimeout is the timeout for one connection attempt from one host to another.
 const DialTimeout = 3 * time.Second
 
+// relayTimeout replaces DialTimeout on hosts without SSH forwarding. A connection from there first needs a command, and
+// maybe another login.
+const relayTimeout = 20 * time.Second
+
+// WithDialTimeout limits the time of a function that connects from a host. It can call the function twice.
+func WithDialTimeout(ctx context.Context, from Conn, try func(context.Context) error) error {
+	first, cancel := context.WithTimeout(ctx, DialTimeout)
+	defer cancel()
+	err := try(first)
+	if err == nil || first.Err() == nil || from.Forwards(first) {
+		return err
+	}
+	second, cancel := context.WithTimeout(ctx, relayTimeout)
+	defer cancel()
+	return try(second)
+}
+
 // ConnectionRefused reports whether a host answered that the port is closed. Errors from SSH have no type, so it has to
 // search their text.
 func ConnectionRefused(err error) bool {
@@ -274,9 +291,15 @@ func CompletesHandshake(ctx context.Context, from Conn, to string) bool {
 
 // ServingCertificate connects from a host to an address, and returns the certificate that the server presents. It
 // doesn't verify it, and sends no data.
-func ServingCertificate(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {
-	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
-	defer cancel()
+func ServingCertificate(ctx context.Context, from Conn, to string) (certificate *x509.Certificate, err error) {
+	err = WithDialTimeout(ctx, from, func(ctx context.Context) (err error) {
+		certificate, err = handshake(ctx, from, to)
+		return err
+	})
+	return certificate, err
+}
+
+func handshake(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {
 	conn, err := from.DialContext(ctx, "tcp", to)
 	if err != nil {
 		return nil, err

@@ -253,13 +253,14 @@ func allowPort(m *machine.Machine, port int) string {
 }
 
 func (r route) check(ctx context.Context) error {
-	dialing, cancel := context.WithTimeout(ctx, machine.DialTimeout)
-	defer cancel()
-	conn, err := r.from.DialContext(dialing, "tcp", r.to)
-	if err == nil {
+	err := machine.WithDialTimeout(ctx, r.from, func(ctx context.Context) error {
+		conn, err := r.from.DialContext(ctx, "tcp", r.to)
+		if err != nil {
+			return err
+		}
 		return conn.Close()
-	}
-	if machine.ConnectionRefused(err) {
+	})
+	if err == nil || machine.ConnectionRefused(err) {
 		return nil
 	}
 	for _, h := range []machine.Conn{r.from, cmp.Or(r.target, r.from)} { // either may have failed since the inspection

@@ -3,12 +3,14 @@ package kube
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 func plansResource() schema.GroupVersionResource {
@@ -50,6 +52,44 @@ func (c *Cluster) CheckUpgrade(ctx context.Context) error {
 		}
 	}
 	return upgrade
+}
+
+// CancelUpgrade deletes a Plan that isn't finished, and what it has asked the hosts to do. A host that has already
+// replaced its binary keeps it.
+func (c *Cluster) CancelUpgrade(ctx context.Context) error {
+	var upgrade *UpgradeError
+	if err := c.CheckUpgrade(ctx); !errors.As(err, &upgrade) {
+		return err
+	}
+	// The Plan goes last, so that a rerun still finds it.
+	if err := errors.Join(c.dropSignals(ctx, ControlNodesResource()), c.dropSignals(ctx, nodesResource())); err != nil {
+		return err
+	}
+	err := c.Dynamic.Resource(plansResource()).Delete(ctx, autopilotPlan, metav1.DeleteOptions{})
+	return deleteError("Plan", autopilotPlan, err)
+}
+
+func nodesResource() schema.GroupVersionResource {
+	return schema.GroupVersionResource{Version: "v1", Resource: "nodes"}
+}
+
+// dropSignals removes autopilot's instructions from all objects of a resource.
+func (c *Cluster) dropSignals(ctx context.Context, resource schema.GroupVersionResource) error {
+	objects := c.Dynamic.Resource(resource)
+	list, err := objects.List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return fmt.Errorf("listing %s: %w", resource.Resource, err)
+	}
+	patch := fmt.Appendf(nil, `{"metadata": {"annotations": {%q: null}}}`, upgradeSignal)
+	for _, object := range list.Items {
+		if _, found := object.GetAnnotations()[upgradeSignal]; !found {
+			continue
+		}
+		if _, err := objects.Patch(ctx, object.GetName(), types.MergePatchType, patch, metav1.PatchOptions{}); err != nil {
+			return fmt.Errorf("canceling the upgrade of %s: %w", object.GetName(), err)
+		}
+	}
+	return nil
 }
 
 // planEnded reports whether a Plan in this state is finished (k0s v1.36.3, pkg/autopilot/controller/plans/core). It

@@ -33,8 +33,34 @@ func withObjects(objects ...runtime.Object) (*Cluster, *dynamicfake.FakeDynamicC
 		EtcdMembersResource():  "EtcdMemberList",
 		plansResource():        "PlanList",
 		ControlNodesResource(): "ControlNodeList",
+		nodesResource():        "NodeList",
 	}, objects...)
 	return &Cluster{Dynamic: client}, client
+}
+
+func TestCancelUpgrade(t *testing.T) {
+	for state, canceled := range map[string]bool{"SchedulableWait": true, "Completed": false} {
+		t.Run(state, func(t *testing.T) {
+			node := object("v1", "Node", "worker", nil)
+			node.SetAnnotations(map[string]string{upgradeSignal: "{}", "other": "stays"})
+			plan := object("autopilot.k0sproject.io/v1beta2", "Plan", autopilotPlan, map[string]any{"state": state})
+			cluster, client := withObjects(node, plan)
+			if err := cluster.CancelUpgrade(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			_, err := client.Resource(plansResource()).Get(t.Context(), autopilotPlan, metav1.GetOptions{})
+			if apierrors.IsNotFound(err) != canceled {
+				t.Errorf("reading the Plan: %v", err)
+			}
+			node, err = client.Resource(nodesResource()).Get(t.Context(), "worker", metav1.GetOptions{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if left := node.GetAnnotations(); (left[upgradeSignal] == "") != canceled || left["other"] == "" {
+				t.Errorf("the Node has the annotations %v", left)
+			}
+		})
+	}
 }
 
 func TestCheckUpgrade(t *testing.T) {

@@ -68,10 +68,10 @@ func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.F
 			h.overwritten = append(h.overwritten, path)
 		}
 	}
-	if len(m.Entry.Hooks.Before) > 0 && m.New { // a hook may create the others
+	if len(m.Entry.Hooks.Before) > 0 && m.New { // a hook may create the other files, and users
 		return h, nil
 	}
-	return h, m.CheckFiles(ctx, file.Settings, append(planned, paths...))
+	return h, errors.Join(m.CheckFiles(ctx, file.Settings, append(planned, paths...)), m.CheckOwners(ctx, h.files))
 }
 
 // describeFiles returns a line for each file, with the controllers that get it.

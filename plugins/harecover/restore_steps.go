@@ -41,7 +41,7 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		controlplane.Start("Start k0s", cp),
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		checkRestored("Check the restored data", cp, r),
-		releaseLease("Release the lock in the backup", cp),
+		endOperations("End operations in the backup", cp),
 		deleteSyncer("Delete the former syncer", cp, r),
 		deleteObjects("Delete the objects of former controllers", cp, returning),
 		restartWorkers("Restart workers that need it", op, r),
@@ -247,11 +247,15 @@ func checkRestored(title string, cp *controlplane.ControlPlane, r *restoration) 
 	}}
 }
 
-// releaseLease releases the Lease of a command that ran while the backup was taken, such as the upgrade that took it.
-func releaseLease(title string, cp *controlplane.ControlPlane) step.Step {
-	return step.Step{ID: "release-lease", Title: title, Run: func(ctx context.Context) error {
+// endOperations ends what was in progress when the backup was taken: an upgrade by k0s's autopilot, which would
+// otherwise continue, and a command's Lease, such as that of the upgrade that took the backup.
+func endOperations(title string, cp *controlplane.ControlPlane) step.Step {
+	return step.Step{ID: "end-operations", Title: title, Run: func(ctx context.Context) error {
 		k, err := cp.API(ctx)
 		if err != nil {
+			return err
+		}
+		if err := k.CancelUpgrade(ctx); err != nil {
 			return err
 		}
 		return k.ClearOperation(ctx, func(string) bool { return true }) // this run has the locks on the hosts

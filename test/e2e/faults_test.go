@@ -80,19 +80,10 @@ func (s *site) faultsRefused() {
 	ejectSays := func(words ...string) { s.t.Helper(); s.says(s.eject(3, leaver, "--yes"), words...) }
 	joinSays := func(words ...string) { s.t.Helper(); s.says(s.haJoin(3, joiner, "--timeout=5s"), words...) }
 
-	plans := s.api().Dynamic.Resource(schema.GroupVersionResource{Group: "autopilot.k0sproject.io", Version: "v1beta2", Resource: "plans"})
-	plan := &unstructured.Unstructured{Object: map[string]any{
-		"apiVersion": "autopilot.k0sproject.io/v1beta2", "kind": "Plan", "metadata": map[string]any{"name": "autopilot"},
-		"spec": map[string]any{"id": "id123", "timestamp": "1", "commands": []any{}},
-	}}
-	if _, err := plans.Create(s.t.Context(), plan, metav1.CreateOptions{}); err != nil {
-		s.t.Fatal(err)
-	}
+	deletePlan := s.createEndlessPlan()
 	ejectSays("a k0s upgrade is in progress")
 	joinSays("a k0s upgrade is in progress")
-	if err := plans.Delete(s.t.Context(), "autopilot", metav1.DeleteOptions{}); err != nil {
-		s.t.Fatal(err)
-	}
+	deletePlan()
 
 	alarm := &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: s.memberID(guide[0]), Alarm: etcdserverpb.AlarmType_NOSPACE}
 	client := s.etcd(guide[0])
@@ -364,4 +355,16 @@ func (s *site) ejectBesideFrozen() {
 	s.refuses("would lose its quorum", "cp5", "--skip-snapshot", "--allow-unhealthy")
 	joiner := s.host("cp6").Address().String()
 	s.says(s.haJoin(3, joiner, "--timeout=5s"), "connecting to root@"+s.host(guide[2]).Address().String())
+}
+
+// createEndlessPlan creates an autopilot Plan that stays in progress.
+func (s *site) createEndlessPlan() (remove func()) {
+	s.t.Helper()
+	plans := s.api().Dynamic.Resource(schema.GroupVersionResource{Group: "autopilot.k0sproject.io", Version: "v1beta2", Resource: "plans"})
+	_, err := plans.Create(s.t.Context(), &unstructured.Unstructured{Object: map[string]any{
+		"apiVersion": "autopilot.k0sproject.io/v1beta2", "kind": "Plan", "metadata": map[string]any{"name": "autopilot"},
+		"spec": map[string]any{"id": "id123", "timestamp": "1", "commands": []any{}},
+	}}, metav1.CreateOptions{})
+	s.must(err)
+	return func() { s.must(plans.Delete(s.t.Context(), "autopilot", metav1.DeleteOptions{})) }
 }

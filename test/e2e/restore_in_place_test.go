@@ -43,7 +43,12 @@ func TestRestoreInPlace(t *testing.T) {
 	if !s.simulated() {
 		s.sh(guide[0], "k0s kubectl -n kube-system rollout status daemonset/konnectivity-agent --timeout=2m")
 	}
+	for _, name := range guide {
+		s.sh(name, "groupadd keepers && chgrp keepers "+key)
+	}
+	deletePlan := s.createEndlessPlan()
 	s.backup(0, "-o", "good.tar.gz")
+	deletePlan()
 
 	t.Run("verify", func(t *testing.T) { s.in(t).verifyBackups(key) })
 	s.editFile("  k0s:\n", s.entry(worker("worker-2")[0], true)+"  k0s:\n")
@@ -57,6 +62,9 @@ func TestRestoreInPlace(t *testing.T) {
 		if !s.simulated() {
 			running = containers()
 		}
+		s.sh(guide[2], "groupdel keepers")
+		s.says(s.recover(3, "--from-backup=good.tar.gz", replaceLab), "the group keepers")
+		s.sh(guide[2], "groupadd keepers")
 		s.says(s.recover(3, "--yes", "--from-backup=good.tar.gz"), replaceLab, "BACKUP", "NOW")
 		s.says(s.recover(0, "--dry-run", "--from-backup=good.tar.gz"), key)
 		s.checkExactly(later)

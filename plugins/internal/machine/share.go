@@ -3,10 +3,13 @@ package machine
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Missing returns those of the files that don't exist on the host.
@@ -19,6 +22,25 @@ func (m *Machine) Missing(ctx context.Context, paths ...string) ([]string, error
 		}
 	}
 	return missing, err
+}
+
+// CheckOwners returns an error for each file whose user or group the host lacks, except for those that k0s creates.
+func (m *Machine) CheckOwners(ctx context.Context, files []*config.UploadFile) error {
+	const lookUp = `getent "$1" "$2" >/dev/null || grep -q "^$2:" "/etc/$1" || echo missing`
+	var errs []error
+	for _, f := range files {
+		for _, owner := range []struct{ kind, database, name string }{{"user", "passwd", f.User}, {"group", "group", f.Group}} {
+			if owner.name == "" || owner.name == "root" || k0s.IsSystemUser(owner.name) {
+				continue
+			}
+			out, err := m.Conn.Output(ctx, shell.Script(lookUp, owner.database, owner.name), nil)
+			if err == nil && out != "" {
+				err = fmt.Errorf("%s belongs to the %s %s, which doesn't exist: create it", f.Dst, owner.kind, owner.name)
+			}
+			errs = append(errs, err)
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // CommonFile returns a file that all of these hosts have, with the same content. Otherwise, it returns nil.

@@ -95,7 +95,7 @@ incidents: ## Break a control plane in many ways, and run the fix that ha-status
 .PHONY: endurance
 endurance: build ## Run random commands and faults until a rule breaks (DURATION=2h; SEED=N repeats a run)
 	$(GO) build -o $(BIN)/ ./test/lab/delay
-	$(GO) test -tags e2e,endurance -count=1 -timeout 0 -v -run TestEndurance ./test/e2e/ -seed $(or $(SEED),0) -duration $(or $(DURATION),2h) -fault '$(FAULT)'
+	$(GO) test -tags e2e,endurance -count=1 -timeout 0 -v -run TestEndurance ./test/e2e/ -seed $(or $(SEED),0) -duration $(or $(DURATION),2h) -only '$(ONLY)'
 
 .PHONY: fuzz
 fuzz: ## Run each fuzz test for 30 seconds

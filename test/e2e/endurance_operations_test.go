@@ -3,12 +3,17 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -93,6 +98,7 @@ var operations = []operation{
 	{name: "ha-recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
 		return hostFaults(f) || f.name == twoCommands // ha-init would create a new cluster on the empty hosts
 	}},
+	{name: "restore in place", from: 3, to: 5, prepare: (*round).restoringInPlace, notWith: hostFaults},
 	{name: "add controllers after a recovery", from: 1, to: 2, notWith: hostFaults, prepare: func(r *round) command {
 		joiners := without(candidates, r.members...)[:3-len(r.members)]
 		r.changeEntries(nil, joiners)
@@ -197,6 +203,30 @@ func (r *round) restoring() command {
 				r.resetByHand(name)
 			}
 			r.written.keep(saved.Has)
+		},
+	}
+}
+
+// restoringInPlace takes a backup, creates an object, and takes the running cluster back to the backup.
+func (r *round) restoringInPlace() command {
+	const backup, mistake = "earlier.tar.gz", "after-the-backup"
+	saved := r.written.all()
+	r.succeed(command{plugin: haBackup, args: []string{"-o", backup, "--yes"}})
+	configMaps := r.api().Client.CoreV1().ConfigMaps(metav1.NamespaceDefault)
+	_, err := configMaps.Create(r.t.Context(), &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: mistake}}, metav1.CreateOptions{})
+	r.must(err)
+	victim := pick(r.random, r.members)
+	return command{
+		plugin: haRecover, args: []string{"--from-backup=" + backup, replaceLab}, takes: time.Minute, downSince: time.Now(),
+		reset: func() { r.resetByHand(victim) },
+		then: func() {
+			r.written.keep(saved.Has)
+			r.eventually("the object from after the backup is gone", func(ctx context.Context) error {
+				if _, err := configMaps.Get(ctx, mistake, metav1.GetOptions{}); !apierrors.IsNotFound(err) {
+					return cmp.Or(err, errors.New("it exists"))
+				}
+				return nil
+			})
 		},
 	}
 }

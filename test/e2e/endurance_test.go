@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +19,7 @@ import (
 var (
 	seed     = flag.Uint64("seed", 0, "seed of the endurance test; 0 chooses one")
 	duration = flag.Duration("duration", time.Hour, "how long the endurance test starts new rounds")
-	onlyWith = flag.String("fault", "", "only use faults whose name contains this text")
+	only     = flag.String("only", "", "only play rounds whose \"OPERATION, FAULT\" matches this regular expression")
 )
 
 var (
@@ -64,9 +65,11 @@ func TestEndurance(t *testing.T) {
 
 // choose returns an operation that's possible with this many controllers, and a fault that it's ready for.
 func choose(random *rand.Rand, controllers int) (operation, fault) {
+	wanted := regexp.MustCompile(*only)
 	for {
 		op, f := pick(random, operations), pick(random, faults)
-		if op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f)) && strings.Contains(f.name, *onlyWith) {
+		possible := op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f))
+		if possible && wanted.MatchString(op.name+", "+f.name) {
 			return op, f
 		}
 	}

@@ -307,6 +307,10 @@ func situations() []situation {
 			*s.object("cp3") = kube.EtcdMember{}
 			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
 		}},
+		{"all controllers have stopped during a join", K0sStopped, func(s healthy) {
+			s.stop(0, 1, 2)
+			s.Controllers[2].Token = true
+		}},
 		{"a join lacks a file", JoinUnfinished, func(s healthy) {
 			s.failAPI(2)
 			c := &s.Controllers[2]

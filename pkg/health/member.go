@@ -27,6 +27,8 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").
 			fix(d.replace("To add it again", c)...))
+	case len(d.Etcd.Members) == 0 && c.EtcdData: // a join can't finish until etcd runs again
+		return nil
 	case found && member.Idle(), joining && (!voter || c.API != nil || !c.Listed):
 		return new(d.unfinishedJoin(c))
 	case voter, c.EtcdData && !d.Etcd.HasQuorum(): // without a quorum, the member list may be outdated

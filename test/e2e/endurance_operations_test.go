@@ -217,7 +217,8 @@ func (r *round) restoringInPlace() command {
 	r.must(err)
 	victim := pick(r.random, r.members)
 	return command{
-		plugin: haRecover, args: []string{"--from-backup=" + backup, replaceLab}, takes: time.Minute, downSince: time.Now(),
+		plugin: haRecover, args: []string{"--from-backup=" + backup, replaceLab}, takes: time.Minute,
+		leaving: r.members, joining: r.members, downSince: time.Now(),
 		reset: func() { r.resetByHand(victim) },
 		then: func() {
 			r.written.keep(saved.Has)

@@ -45,6 +45,15 @@ func (s State) SeenBy(ids ...uint64) State {
 	return seen
 }
 
+// Split reports whether the members that respond belong to different etcd clusters.
+func (s State) Split() bool {
+	clusters := map[uint64]bool{}
+	for _, view := range s.Views {
+		clusters[view.Status.Cluster] = true
+	}
+	return len(clusters) > 1
+}
+
 // Member finds a member by its ID.
 func (s State) Member(id uint64) (Member, bool) {
 	i := slices.IndexFunc(s.Members, func(m Member) bool { return m.ID == id })

@@ -102,6 +102,7 @@ func TestRestoreChecksTheData(t *testing.T) {
 	for name, c := range map[string]struct {
 		note     *k0s.Note // on the first controller
 		change   func(w *machinetest.World)
+		views    []etcd.View
 		restored bool
 		replaced int
 		refused  string
@@ -114,6 +115,11 @@ func TestRestoreChecksTheData(t *testing.T) {
 		"another one has run instead": {
 			note: &k0s.Note{Backup: sum, Unchanged: true}, replaced: 2,
 			change: func(w *machinetest.World) { w.ControlPlane(second); w.Stop(first) },
+		},
+		"another one was started by hand": {
+			note: &k0s.Note{Backup: sum, Began: now}, replaced: 2,
+			change: func(w *machinetest.World) { w.ControlPlane(second) },
+			views:  []etcd.View{{Status: etcd.Status{ID: 1, Cluster: 1}}, {Status: etcd.Status{ID: 2, Cluster: 2}}},
 		},
 		"it's in use since": {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
 		"another backup":    {note: &k0s.Note{Backup: []byte{2}, Began: now}, replaced: 1},
@@ -131,7 +137,7 @@ func TestRestoreChecksTheData(t *testing.T) {
 		op.ControlPlane.Controllers()[0].Note = c.note
 		r := &restoration{backup: &backup.File{Backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}}, began: now}
 		r.backup.Fingerprint, _ = kube.Fingerprint([]byte(machinetest.CA))
-		r.chooseSeed(op.ControlPlane)
+		r.chooseSeed(op.ControlPlane, etcd.NewState(c.views))
 		err := errors.Join(r.checkData(op.ControlPlane)...)
 		if r.restored != c.restored || len(r.replaced) != c.replaced || (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
 			t.Errorf("%s: restored is %v, %d are replaced, problems are %v", name, r.restored, len(r.replaced), err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -198,7 +199,7 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVe
 	if problems := append(cp.Problems(), op.LoadBalancer.Problems()...); len(problems) > 0 {
 		return problems
 	}
-	r.chooseSeed(cp)
+	r.chooseSeed(cp, op.Snapshot.Etcd)
 	problems := slices.Concat(op.CheckHosts(), r.checkData(cp), r.checkMembers(op))
 	if len(problems) > 0 {
 		return problems
@@ -228,10 +229,12 @@ func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) 
 }
 
 // chooseSeed finds out whether the run continues an interrupted one. Otherwise, all etcd data is replaced.
-func (r *restoration) chooseSeed(cp *controlplane.ControlPlane) {
+// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has created
+// an empty etcd cluster.
+func (r *restoration) chooseSeed(cp *controlplane.ControlPlane, state etcd.State) {
 	withData := machine.Filter(cp.Controllers(), func(m *controlplane.Controller) bool { return m.EtcdData })
 	i := slices.IndexFunc(withData, r.continues)
-	if i < 0 || len(withData) > 1 && !withData[i].Starts() { // others can only have joined a controller that runs
+	if i < 0 || len(withData) > 1 && !withData[i].Starts() || state.Split() {
 		r.replaced = withData
 		return
 	}

@@ -38,7 +38,8 @@ for binary; do each "$binary".part* "$binary".new* "$binary.former" "$binary"; d
 const removeTraces = `for f in /etc/conf.d/` + ControllerService + ` /etc/conf.d/` + WorkerService + `; do
 	[ ! -e "$f" ] || { sed -i '\|` + EnvironmentPath + `|d' "$f" && { [ -s "$f" ] || rm "$f"; }; } || exit 1
 done
-rmdir /etc/k0s/containerd.d/* /etc/k0s/containerd.d /etc/k0s ` + keptDir + ` ` + units + `k0s*` + dropIns + ` 2>/dev/null || :`
+rmdir /etc/k0s/containerd.d/* /etc/k0s/containerd.d /etc/k0s ` + keptDir + ` 2>/dev/null
+rmdir ` + units + `k0s*` + dropIns + ` 2>/dev/null || :`
 
 // Installed lists what Uninstall removes.
 func (n *Instance) Installed(ctx context.Context, log string, binaries ...string) ([]string, error) {

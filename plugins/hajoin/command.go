@@ -16,8 +16,8 @@ const commandName = "kubectl ha-join"
 const long = `Add controllers or workers to a running cluster.
 
 Without HOST, the command adds every host in the cluster file that hasn't joined yet. With HOST, it adds only those
-hosts. A host that isn't in the file gets the settings that the hosts with its role have in common, and the command adds it
-to the file.
+hosts. A host that isn't in the file gets the settings that the hosts with its role have in common, and the command
+adds it to the file.
 
 Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
 in the ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags of a running controller, but no environment variables, files or hooks.

@@ -156,7 +156,8 @@ func TestComplete(t *testing.T) {
 // Controllers receive traffic once they have joined.
 func TestOrder(t *testing.T) {
 	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}), "install-k0s", "join", "add-to-load-balancer", "join-workers", "clear-tokens", "await-workers", "verify")
+	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}),
+		"install-k0s", "join", "add-to-load-balancer", "join-workers", "clear-tokens", "await-workers", "verify")
 }
 
 func TestJoinNeedsRunningControlPlane(t *testing.T) {

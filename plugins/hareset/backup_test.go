@@ -19,7 +19,7 @@ func TestChoose(t *testing.T) {
 		path, problem string
 	}{
 		"running":                 {state: backupState{source: source, working: true, data: true}, path: "next"},
-		"running again":           {state: backupState{source: source, working: true, data: true, earlier: recent}, path: "next"},
+		"restarted":               {state: backupState{source: source, working: true, earlier: recent}, path: "next"},
 		"no quorum":               {state: backupState{source: source, data: true}, path: "next"},
 		"no quorum, old backup":   {state: backupState{source: source, data: true, earlier: old}, path: "next"},
 		"killed while stopping":   {state: backupState{source: source, data: true, earlier: recent}, path: "earlier"},

@@ -100,8 +100,8 @@ func TestPlanRefusesOtherClusters(t *testing.T) {
 			[]string{"uses another CA"}},
 		"block of a restored copy": {func(w *world) { w.configure("control-plane", machinetest.CA, stranger) },
 			[]string{"has the server " + stranger}},
-		"block with an outdated server": {func(w *world) { w.configure("control-plane", machinetest.CA, cp1, stranger) }, nil},
-		"block without a CA":            {func(w *world) { w.configure("control-plane", "", cp1) }, nil},
+		"outdated server":    {func(w *world) { w.configure("control-plane", machinetest.CA, cp1, stranger) }, nil},
+		"block without a CA": {func(w *world) { w.configure("control-plane", "", cp1) }, nil},
 		"other block without a CA": {func(w *world) { w.configure("control-plane", "", cp1, stranger) },
 			[]string{"has the server " + stranger}},
 		"only another CA": {func(w *world) {

@@ -38,8 +38,8 @@ func (r *reset) describeUnlisted() string {
 	if len(r.unlisted) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("k0s stays on the Nodes that aren't in the cluster file (%s): add them to it first, or run this on "+
-		"them: %s", strings.Join(r.unlisted, ", "), machine.CleanCommand(nil))
+	return fmt.Sprintf("k0s stays on the Nodes that aren't in the cluster file (%s): add them to it first, or run "+
+		"this on them: %s", strings.Join(r.unlisted, ", "), machine.CleanCommand(nil))
 }
 
 // summary prints the outcome, and where the backup is.

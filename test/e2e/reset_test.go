@@ -37,7 +37,9 @@ func (s *site) reset(code int, args ...string) result {
 func (s *site) checkUninstalled(names ...string) {
 	s.t.Helper()
 	for _, name := range names {
-		s.checkClean(name)
+		if !strings.HasPrefix(name, loadBalancer) { // the files from putHostFiles stay there
+			s.checkClean(name)
+		}
 		found := s.sh(name, `find /etc /usr/local /var/lib /var/log -name '*kubectl-ha*' -o -name 'k0s' -type f; `+
 			`pgrep -al 'containerd|kubelet|konnectivity|ha-syncer|pause'; ss -Hltn | grep -E ':(6443|8132|9443) ' || true`)
 		if found != "" {
@@ -109,7 +111,7 @@ func TestResetKilledAtAnyStep(t *testing.T) {
 	s := newSite(t, hosts[0], hosts[1], loadBalancer+":haproxy", secondBalancer+":haproxy")
 	s.sh(loadBalancer, `printf 'frontend web\n    bind :8080\n    http-request return status 200\n' `+
 		`>>/etc/haproxy/haproxy.cfg && systemctl enable --now haproxy && systemctl reload haproxy`)
-	const files = "cat /etc/haproxy/haproxy.cfg /root/.ssh/authorized_keys /home/ops/.ssh/authorized_keys; ls /etc/sudoers.d"
+	const files = "cat /etc/haproxy/haproxy.cfg ~root/.ssh/authorized_keys ~ops/.ssh/authorized_keys; ls /etc/sudoers.d"
 	before := s.sh(loadBalancer, files)
 	s.sh(hosts[0], "mkdir -p /etc/k0s && touch /etc/k0s/mine")
 	file := clusterFile{
@@ -152,7 +154,8 @@ func TestResetSparesOtherClusters(t *testing.T) {
 	const ours, theirs, theirWorker = "cp4", "cp5", "worker-1"
 	s := newSite(t, ours, theirs, theirWorker, loadBalancer+":haproxy", secondBalancer+":haproxy")
 	other := &site{Lab: s.Lab, t: t, dir: t.TempDir()}
-	other.write(clusterFile{members: append(controller(theirs), worker(theirWorker)...), balancers: []string{secondBalancer}})
+	theirHosts := append(controller(theirs), worker(theirWorker)...)
+	other.write(clusterFile{members: theirHosts, balancers: []string{secondBalancer}})
 	other.mustInit()
 	own := clusterFile{members: controller(ours)}
 	s.write(own)

@@ -288,8 +288,8 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 
 // Destroy is like Run, for steps that stop the API for good. It can't hold the Lease, but the locks on the hosts keep
 // other commands and the syncer away.
-func (op *Operation) Destroy(ctx context.Context, steps []step.Step, confirm func(context.Context, *cli.Confirmer) error,
-	summary func(step.Result)) error {
+func (op *Operation) Destroy(ctx context.Context, steps []step.Step,
+	confirm func(context.Context, *cli.Confirmer) error, summary func(step.Result)) error {
 	if op.Options.DryRun == "client" {
 		return op.printPlan(ctx, steps)
 	}

@@ -33,14 +33,15 @@ func (s *site) reset(code int, args ...string) result {
 	return r
 }
 
-// checkUninstalled checks that the hosts have nothing of k0s and kubectl-ha.
+// checkUninstalled checks that the hosts have nothing of k0s and kubectl-ha, except the logs of pods.
 func (s *site) checkUninstalled(names ...string) {
 	s.t.Helper()
 	for _, name := range names {
 		if !strings.HasPrefix(name, loadBalancer) { // the files from putHostFiles stay there
 			s.checkClean(name)
 		}
-		found := s.sh(name, `find /etc /usr/local /var/lib /var/log -name '*kubectl-ha*' -o -name 'k0s' -type f; `+
+		found := s.sh(name, `find /etc /usr/local /var/lib -name '*kubectl-ha*' -o -name k0s -type f; `+
+			`find /var/log -maxdepth 1 -name 'kubectl-ha*'; `+
 			`pgrep -al 'containerd|kubelet|konnectivity|ha-syncer|pause'; ss -Hltn | grep -E ':(6443|8132|9443) ' || true`)
 		if found != "" {
 			s.t.Errorf("leftovers on %s:\n%s", name, found)

@@ -120,6 +120,9 @@ func TestResetKilledAtAnyStep(t *testing.T) {
 		address: s.virtualAddress(), more: []string{s.askForSyncer("")},
 	}
 	file.members[0].more = []string{"environment: {PROXY: hunter2}"}
+	for _, name := range hosts {
+		s.keepPodNetwork(name)
+	}
 	s.write(file)
 	s.mustInit()
 	s.backup(0, "schedule", "--every", "6h")
@@ -144,7 +147,9 @@ func TestResetKilledAtAnyStep(t *testing.T) {
 		s.sh(name, "! systemctl is-active keepalived && ! ip -o addr | grep -wF "+s.virtualAddress())
 	}
 
-	s.putHostFiles()
+	for _, name := range hosts {
+		s.restorePodNetwork(name)
+	}
 	s.must(os.Remove(s.path("kubeconfig")))
 	s.mustInit()
 	s.checkNodes(hosts...)

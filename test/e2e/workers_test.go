@@ -116,6 +116,7 @@ func TestWorkersJoin(t *testing.T) {
 	file := clusterFile{members: controller(guide[0])}
 	s.write(file)
 	s.mustInit()
+	s.checkControlPlane(1)
 
 	s.says(s.byKubeconfig(haJoin, 0, s.target(fileless), "--role=worker"), "Added "+fileless+".")
 	file.members = append(file.members, worker(listed)...)

@@ -136,7 +136,7 @@ func TestWorkersJoin(t *testing.T) {
 	s.checkNodes(listed, unlisted, fileless)
 	s.says(s.haJoin(0), "Nothing changed")
 	s.says(s.mustInit(), "Nothing changed")
-	s.says(s.update(0, "--dry-run"), "Nothing changed")
+	s.says(s.update(0, "--dry-run"), "Nothing to change on 3 hosts")
 }
 
 // protectedPod runs a pod with an emptyDir volume, which a PodDisruptionBudget protects until allow is called.

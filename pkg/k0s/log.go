@@ -11,12 +11,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// OpenRCLog is k0s's log on hosts with OpenRC.
-const OpenRCLog = "/var/log/k0s.err"
+// OpenRCLog names the files with k0s's log on hosts with OpenRC. The second one has the errors with which k0s ends.
+const OpenRCLog = "/var/log/k0s.log /var/log/k0s.err"
 
 // recentLog prints k0s's recent log.
 const recentLog = `journalctl -q -o cat --since=-5min -u ` + ControllerService + ` -u ` + WorkerService +
-	` || tail -n 20000 ` + OpenRCLog
+	` || tail -q -n 20000 ` + OpenRCLog
 
 // currentLog prints the log of $service since its last start.
 const currentLog = `journalctl -q -o cat "_SYSTEMD_INVOCATION_ID=$(systemctl show -p InvocationID --value "$service")"`

@@ -102,7 +102,7 @@ func (s *site) in(t *testing.T) *site { return &site{Lab: s.Lab, t: t, dir: s.di
 // keepLogs saves the hosts' logs in bin/e2e-logs.
 func (s *site) keepLogs(ctx context.Context) {
 	// A failing controller logs 1 MB per minute.
-	const journal = "{ journalctl -q --no-pager || cat /var/log/k0s.err; } 2>&1 | tail -c 20000000"
+	const journal = "{ journalctl -q --no-pager || cat /var/log/k0s.*; } 2>&1 | tail -c 20000000"
 	for _, h := range s.Hosts() {
 		_ = h.Thaw(ctx) // fails unless it's frozen
 		out, err := h.Exec(ctx, journal, nil)

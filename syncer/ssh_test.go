@@ -187,7 +187,7 @@ func TestHelperErrors(t *testing.T) {
 	}{
 		"error":             {func(channel ssh.Channel) { fmt.Fprint(channel, `{"error":{"kind":"busy","message":"locked"}}`) }, "locked"},
 		"error output":      {func(channel ssh.Channel) { fmt.Fprintln(channel.Stderr(), "no such file") }, "no such file"},
-		"unexpected output": {func(channel ssh.Channel) { fmt.Fprintln(channel, "Welcome to Debian!") }, "invalid character 'W'"},
+		"unexpected output": {func(channel ssh.Channel) { fmt.Fprintln(channel, "Welcome to Debian!") }, "Welcome to Debian!"},
 		"no report":         {func(channel ssh.Channel) { fmt.Fprint(channel, "{}") }, "no report"},
 		"a long response":   {func(channel ssh.Channel) { fmt.Fprint(channel, strings.Repeat(" ", wire.MaxResponse), "{}") }, "EOF"},
 		"no response":       {func(channel ssh.Channel) { <-t.Context().Done() }, "waiting for ha-lb-helper"},

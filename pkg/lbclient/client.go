@@ -98,15 +98,20 @@ func run(client *ssh.Client, request *wire.Request) (*wire.Response, error) {
 // readResponse skips everything before the JSON object, because the user's login shell can print a greeting.
 func readResponse(output io.Reader) (*wire.Response, error) {
 	r := bufio.NewReader(output)
+	var greeting []byte
 	for {
 		start, err := r.Peek(2)
 		if err != nil {
+			if text := bytes.TrimSpace(append(greeting, start...)); len(text) > 0 {
+				err = fmt.Errorf("%w after %.200q", err, text)
+			}
 			return nil, err
 		}
-		if string(start) == `{"` {
+		if string(start) == `{"` || string(start) == "{}" {
 			response := &wire.Response{}
 			return response, json.NewDecoder(r).Decode(response)
 		}
+		greeting = append(greeting, start[0])
 		_, _ = r.Discard(1) // Peek has read it
 	}
 }

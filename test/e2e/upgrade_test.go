@@ -39,6 +39,7 @@ func TestUpgrade(t *testing.T) {
 			s.upgrade(executable)
 		}
 	})
+	s.editFile(k0sExecutable, newer) // otherwise, the hosts differ from the cluster file
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
 }
 

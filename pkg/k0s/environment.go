@@ -60,7 +60,7 @@ func useEnvironment(service string) shell.Command {
 	mkdir -p %[1]s && printf '[Service]\nEnvironmentFile=-`+EnvironmentPath+`\n' >%[2]s && systemctl daemon-reload
 else
 	line='if [ -r `+EnvironmentPath+` ]; then set -a; . `+EnvironmentPath+`; set +a; fi'
-	grep -qxF "$line" %[3]s 2>/dev/null || echo "$line" >>%[3]s
+	grep -qxF "$line" %[3]s 2>/dev/null || { mkdir -p /etc/conf.d && echo "$line" >>%[3]s; }
 fi`, units+service+dropIns, units+service+dropIn, "/etc/conf.d/"+service)
 }
 

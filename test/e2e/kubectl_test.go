@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/test/lab/k0sbin"
@@ -17,11 +18,13 @@ func (s *site) checkK0sKubectl() {
 	if k0sKind == k0sbin.StandIn {
 		s.t.Skip("the stand-in for k0s has no kubectl")
 	}
+	// k0s restarts konnectivity soon after a join, so one of the two runs may report that it waits.
+	progress := regexp.MustCompile(`(?m)^ +\d+\.\ds .*\n`)
 	run := func(name string, args ...string) (output string, code int) {
 		command := exec.CommandContext(s.t.Context(), name, append(args, "-f", s.path("cluster.yaml"))...)
 		command.Env = append(os.Environ(), "SSH_KNOWN_HOSTS="+s.KnownHosts(), "PATH="+filepath.Dir(absolute(s.t, haInit))+":"+os.Getenv("PATH"))
 		out, _ := command.CombinedOutput() // the exit code is returned below
-		return string(out), command.ProcessState.ExitCode()
+		return progress.ReplaceAllString(string(out), ""), command.ProcessState.ExitCode()
 	}
 	for _, args := range [][]string{
 		{"ha-init", "--version"}, {"ha-join", "--version"}, {"etcd-members", "-o", "name"},

@@ -71,5 +71,12 @@ func CheckUpgrade(from, to Version) error {
 // is invalid, it's false.
 func JoinsAsVoter(version string) bool {
 	v, err := ParseVersion(version)
-	return err == nil && v.Before(Version{Major: 1, Minor: 35, Patch: 5})
+	if err != nil {
+		return false
+	}
+	learners := Version{Major: 1, Minor: 36, Patch: 1}
+	if v.Minor == 35 { // the change was backported
+		learners = Version{Major: 1, Minor: 35, Patch: 5}
+	}
+	return v.Before(learners)
 }

@@ -73,3 +73,19 @@ func TestCheckUpgrade(t *testing.T) {
 		}
 	}
 }
+
+func TestJoinsAsVoter(t *testing.T) {
+	for version, want := range map[string]bool{
+		"v1.34.10+k0s.0": true,
+		"v1.35.4+k0s.0":  true,
+		"v1.35.5+k0s.0":  false,
+		"v1.36.0+k0s.0":  true,
+		"v1.36.1+k0s.0":  false,
+		"v1.37.0+k0s.0":  false,
+		"unknown":        false,
+	} {
+		if got := JoinsAsVoter(version); got != want {
+			t.Errorf("JoinsAsVoter(%q) = %t, want %t", version, got, want)
+		}
+	}
+}

@@ -69,7 +69,7 @@ func (cp *ControlPlane) join(ctx context.Context) error {
 	hosts := cp.joining(ctx)
 	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() &&
 		k0s.JoinsAsVoter(cp.Version()) {
-		cp.Report.Warn("with k0s before v1.35.5, the API pauses for a few seconds while the second controller joins")
+		cp.Report.Warn("with this version of k0s, the API pauses for a few seconds while the second controller joins")
 	}
 	token, err := cp.prepareJoin(ctx, hosts)
 	if err != nil {

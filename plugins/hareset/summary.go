@@ -45,7 +45,7 @@ func (r *reset) warnings() []string {
 	}
 	if len(r.unlistedBalancers) > 0 {
 		texts = append(texts, fmt.Sprintf("the cluster stays in HAProxy on hosts that aren't in the cluster file (%s): "+
-			"add them to it, or use --lb", strings.Join(r.unlistedBalancers, ", ")))
+			"add them to it first", strings.Join(r.unlistedBalancers, ", ")))
 	}
 	return texts
 }

@@ -121,8 +121,7 @@ func (op *Operation) checkPorts() []error {
 		})
 		if i >= 0 {
 			problems = append(problems, fmt.Errorf("%s: it's both a controller (%s) and a load balancer on the same %s: use "+
-				"another host, or other ports in the LoadBalancer", h.Conn.Name(), op.ControlPlane.Controllers()[i].Conn.Name(),
-				health.PortList(shared)))
+				"another host", h.Conn.Name(), op.ControlPlane.Controllers()[i].Conn.Name(), health.PortList(shared)))
 			continue
 		}
 		for _, port := range shared {

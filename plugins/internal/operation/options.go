@@ -92,7 +92,7 @@ func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
 	if !o.ControllersOnly {
 		o.AddBalancers(flags)
 	}
-	o.SSHFlags.addFlags(flags)
+	o.addSSHFlags(flags)
 	flags.DurationVar(&o.RequestTimeout, "request-timeout", o.RequestTimeout, "how long a host may take to respond")
 	flags.BoolVarP(&o.Verbose, cli.VerboseFlag, "v", false, "also show skipped steps, commands on hosts, and logs")
 }
@@ -209,7 +209,7 @@ func (o *Options) LocalFile(prefix, suffix string, now time.Time) string {
 
 // Validate checks the flags.
 func (o *Options) Validate() error {
-	errs := []error{o.SSHFlags.validate()}
+	errs := []error{o.validateSSHFlags()}
 	if o.File != "" && o.K0sBinary != "" {
 		errs = append(errs, errors.New("--k0s-binary only works without -f: set k0sBinaryPath in the cluster file instead"))
 	}

@@ -19,14 +19,14 @@ type SSHFlags struct {
 	SSHConfig string
 }
 
-func (f *SSHFlags) addFlags(flags *pflag.FlagSet) {
+func (f *SSHFlags) addSSHFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&f.SSHKey, "ssh-key", "", "private key for hosts that have no keyPath in the cluster file")
 	flags.StringVar(&f.SSHUser, "ssh-user", "", "user for hosts that aren't in the cluster file")
 	flags.IntVar(&f.SSHPort, "ssh-port", 0, "port of hosts that aren't in the cluster file")
 	flags.StringVar(&f.SSHConfig, "ssh-config", "", "file to use instead of ~/.ssh/config and /etc/ssh/ssh_config")
 }
 
-func (f *SSHFlags) validate() error {
+func (f *SSHFlags) validateSSHFlags() error {
 	if f.SSHPort < 0 || f.SSHPort > 65535 {
 		return fmt.Errorf("--ssh-port=%d: want a port number", f.SSHPort)
 	}

@@ -21,6 +21,7 @@ Try the other commands:
   export PATH="$PWD/bin:\$PATH"
   kubectl ha-status -f $folder/cluster.yaml
   kubectl ha-eject k0s-de-fra-1 -f $folder/cluster.yaml
+  labctl reset k0s-de-fra-1    # a new machine: ha-eject has also deleted the lab's pod network
   kubectl ha-join root@$(labctl address k0s-de-fra-1) -f $folder/cluster.yaml
 HAProxy's statistics are at http://$(labctl address haproxy):9000.
 TEXT

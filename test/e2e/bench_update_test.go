@@ -131,6 +131,9 @@ func (r *replay) serve(ctx context.Context, listener net.Listener, name string) 
 // endOfQuery matches the end of a script for the shell that stays open, with the mark that ends its output.
 var endOfQuery = regexp.MustCompile(`\$error" '\n(\w+)\n'\n$`)
 
+// endOfGreeting matches the line that every command prints first.
+var endOfGreeting = regexp.MustCompile(`^\s*.*\n`)
+
 func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-chan *ssh.Request, name string) {
 	defer channel.Close()
 	request := <-requests
@@ -140,13 +143,14 @@ func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-ch
 	var payload struct{ Command string }
 	ssh.Unmarshal(request.Payload, &payload)
 	request.Reply(true, nil)
-	var stdin string
+	var stdin, greeting string
 	for lines := bufio.NewScanner(channel); lines.Scan(); {
 		stdin += lines.Text() + "\n"
 		if mark := endOfQuery.FindStringSubmatch(stdin); mark != nil {
 			out, _ := r.run(ctx, payload.Command, strings.ReplaceAll(stdin, mark[1], "THE-MARK"), name)
-			fmt.Fprintln(channel, strings.ReplaceAll(out, "THE-MARK", mark[1]))
-			stdin = ""
+			// Each query runs in a new shell here, but a real one only prints the end of its greeting once.
+			fmt.Fprintln(channel, strings.ReplaceAll(strings.TrimPrefix(out, greeting), "THE-MARK", mark[1]))
+			stdin, greeting = "", endOfGreeting.FindString(out)
 		}
 	}
 	out, err := r.run(ctx, payload.Command, stdin, name)

@@ -111,17 +111,17 @@ func (c *Connector) accept(ctx context.Context, hop hop, unknown *unknownKeyErro
 		KeyType:     unknown.key.Type(),
 		Fingerprint: ssh.FingerprintSHA256(unknown.key),
 	}
-	if err := c.confirm(ctx, question); err != nil {
-		return err
+	if len(hop.knownHosts) == 0 { // with "UserKnownHostsFile none" in ssh_config, the key is only for this connection
+		return c.confirm(ctx, question, "known_hosts")
 	}
-	if len(hop.knownHosts) == 0 {
-		return nil // with "UserKnownHostsFile none" in ssh_config, the key is only accepted for this connection
+	if err := c.confirm(ctx, question, hop.knownHosts[0]); err != nil {
+		return err
 	}
 	return appendKnownHost(hop.knownHosts[0], unknown.address, unknown.key, hop.hashKnownHosts)
 }
 
 // confirm asks the user about the key, but only once. The caller has to hold c.asking.
-func (c *Connector) confirm(ctx context.Context, key UnknownKey) error {
+func (c *Connector) confirm(ctx context.Context, key UnknownKey, knownHosts string) error {
 	notAccepted := fmt.Errorf("%w: you didn't accept %s %s of %s", ErrUnknownHostKey, key.KeyType, key.Fingerprint,
 		key.Address)
 	if c.refused[key] {
@@ -129,8 +129,8 @@ func (c *Connector) confirm(ctx context.Context, key UnknownKey) error {
 	}
 	if c.Confirm == nil {
 		return fmt.Errorf("%w: %s has %s %s, and there's no terminal to ask for confirmation: compare the "+
-			"fingerprint with the host's console, then run `ssh %s` once, or add the key to known_hosts with "+
-			"ssh-keyscan", ErrUnknownHostKey, key.Address, key.KeyType, key.Fingerprint, sshArguments(key))
+			"fingerprint with the host's console, then run `ssh %s` once, or add the key to %s with ssh-keyscan",
+			ErrUnknownHostKey, key.Address, key.KeyType, key.Fingerprint, sshArguments(key), knownHosts)
 	}
 	yes, err := c.Confirm(ctx, key)
 	if err != nil {

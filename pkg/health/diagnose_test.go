@@ -409,6 +409,7 @@ func situations() []situation {
 		}},
 		{"no network plugin", NoNetworkPlugin, func(s healthy) { s.addWorker(kube.Node{NoNetwork: true}, Host{Service: "active"}) }},
 		{"the syncer runs", "", func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Second) }},
+		{"the syncer was only enabled in the file", SyncerDown, func(s healthy) { s.Settings.Syncer = true }},
 		{"the syncer has stopped", SyncerDown, func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Hour) }},
 		{"the syncer fails", SyncerFailing, func(s healthy) { s.addSyncer("error", 0) }},
 		{"a backup is late", "", func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-day)} }},

@@ -187,6 +187,7 @@ type Settings struct {
 	Versions []string // of k0s on the hosts that were compared
 	Unknown  []string // why hosts couldn't be compared
 	Newer    string   `json:",omitempty"` // a running version that can't go back to the one in the file
+	Syncer   bool     `json:",omitempty"` // the file enables the syncer
 }
 
 // CA returns the fingerprint of the CA that most controllers have. It's empty if none belongs to a cluster.

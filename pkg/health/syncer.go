@@ -21,12 +21,17 @@ func (d *diagnosis) syncerRows() []Row {
 	kubectl := func(args ...string) []string {
 		return d.Selection.kubectl(append([]string{"-n", kube.SyncerNamespace}, args...)...)
 	}
+	why := run("To see why it doesn't run", kubectl("describe", "pods")...)
 	switch age := d.Now().Sub(objects.SyncerRenewed); {
 	case len(objects.Syncer) == 0 && objects.Unknown != nil:
 		row.Summary = UnknownSummary
 		return []Row{row}
 	case len(objects.Syncer) == 0:
 		row.Summary = "not installed"
+		if d.Settings != nil && d.Settings.Syncer && d.writable() {
+			row.add(finding(SyncerDown, Warning, "", "the cluster file enables the syncer, but it hasn't started").
+				fix(d.command("To install it", "ha-init")).otherwise(why))
+		}
 		return []Row{row}
 	case !objects.SyncerRenewed.IsZero() && age > maxLeaseAge: // so the statuses are outdated
 		row.Summary, row.Degraded = "not running; last seen "+ago(age), true
@@ -34,7 +39,7 @@ func (d *diagnosis) syncerRows() []Row {
 			row.add(finding(SyncerDown, Problem, "", "the syncer isn't running, or can't reach the API").
 				detail("HAProxy keeps its current backend servers.").
 				fix(run("To install it again", d.Selection.Command("ha-init")...)).
-				otherwise(run("To see why it has stopped", kubectl("describe", "pods")...)))
+				otherwise(why))
 		}
 		return []Row{row}
 	}

@@ -58,6 +58,7 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	if d != nil {
 		d.CompareNodes(s.Objects.Nodes)
 		s.Settings = settingsOf(d, unknown)
+		s.Settings.Syncer = op.LoadBalancer.Config.Syncer.Enabled
 	}
 	return s, ctx.Err()
 }

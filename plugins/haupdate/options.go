@@ -165,6 +165,10 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	}
 	if d.String() == "" && len(admins) == 0 && len(repairs) == 0 {
 		fmt.Fprintf(o.Out, "Nothing to change on %s.\n", cli.Count(len(d.Hosts()), "host"))
+		if len(op.LoadBalancer.Hosts) > 0 {
+			fmt.Fprintf(o.Out, "To apply changes to the load balancer or the syncer, run: %s\n",
+				o.WithClusterFlags("kubectl ha-init"))
+		}
 		op.ReleaseLeftoverLease(ctx)
 		return op.Failures()
 	}

@@ -162,6 +162,8 @@ func checkNotRestoring(ctx context.Context, cp *controlplane.ControlPlane) []err
 func describeDrift(ctx context.Context, op *operation.Operation) string {
 	cp := op.ControlPlane
 	d, _ := drift.Compare(ctx, cp, op.Workers, cp.Parallel) // this command doesn't need the result
+	// In the dry run of a restore, the seed may still be a new host.
+	d.Controllers = slices.DeleteFunc(d.Controllers, func(u *drift.Update) bool { return !u.Installed() })
 	for _, u := range d.Controllers {
 		own, _ := cp.WithAddresses(u.Controller.Config, u.Controller)
 		u.Ignore(own.Changes(u.Controller.Config, nil))

@@ -56,8 +56,8 @@ func (c Check) await(ctx context.Context, s *machine.Settings) error {
 // Health returns the checks of a cluster in which all controllers have joined: its members, its Nodes, the API at the
 // load balancer, and HAProxy's servers.
 func (op *Operation) Health() []Check {
-	checks := []Check{{"etcd", op.checkMembers}, {"nodes", op.checkNodes}, {"load balancer", op.CheckAPI},
-		op.CheckServers(op.ControlPlane.AllServers)}
+	checks := []Check{{"etcd", op.checkMembers}, {"Nodes of controllers", op.checkNodes},
+		{"load balancer", op.CheckAPI}, op.CheckServers(op.ControlPlane.AllServers)}
 	if op.LoadBalancer.VirtualAddress().IsValid() {
 		checks = append(checks, Check{"virtual address", op.checkAddress})
 	}

@@ -58,7 +58,7 @@ func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
 		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n",
 			op.Options.WithClusterFlags("kubectl ha-init"))
 	}
-	fmt.Fprintf(out, "To check the members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
+	fmt.Fprintf(out, "To check the cluster, run: %s\n", op.Options.WithClusterFlags("kubectl ha-status"))
 }
 
 // CheckJoin returns all reasons why hosts can't join a running control plane. It changes nothing. Afterwards,

@@ -18,7 +18,7 @@ func TestPrintJoined(t *testing.T) {
 	const want = `Done in 12.0s.
 Added w1.
 The control plane at 10.10.4.10 has 3 controllers, of which 1 can fail.
-To check the members, run: kubectl etcd-members -f cluster.yaml
+To check the cluster, run: kubectl ha-status -f cluster.yaml
 `
 	if out.String() != want {
 		t.Errorf("got %s", out.String())

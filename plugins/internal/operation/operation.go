@@ -70,6 +70,7 @@ func (op *Operation) Continue(ctx context.Context, next func(context.Context, *O
 		return err
 	}
 	defer fresh.Close()
+	fresh.started = op.started
 	return next(ctx, fresh)
 }
 

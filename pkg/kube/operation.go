@@ -14,6 +14,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 )
 
@@ -76,7 +77,6 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 			LockConfig: resourcelock.ResourceLockConfig{Identity: holder},
 		}, permanent},
 		LeaseDuration: timing.hold, RenewDeadline: timing.renew, RetryPeriod: timing.retry,
-		ReleaseOnCancel: true,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(context.Context) { markAcquired() },
 			OnStoppedLeading: func() {},
@@ -101,6 +101,9 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 	release := func() {
 		stop()
 		<-ended
+		releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), timing.renew)
+		defer cancel()
+		_ = c.releaseOperation(releasing, holder) // if this fails, the Lease expires
 		lose(nil)
 	}
 	var err error
@@ -117,6 +120,20 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 	}
 	release()
 	return nil, nil, err
+}
+
+// releaseOperation releases the Lease, if the holder still has it. The elector's ReleaseOnCancel only tries once. It
+// fails if a renewal that it has just canceled still reaches etcd.
+func (c *Cluster) releaseOperation(ctx context.Context, holder string) error {
+	return retry.RetryOnConflict(retry.DefaultRetry, func() error {
+		lease, err := c.operationLease(ctx)
+		if err != nil || lease.Spec.HolderIdentity == nil || *lease.Spec.HolderIdentity != holder {
+			return err
+		}
+		lease.Spec.HolderIdentity, lease.Spec.RenewTime = new(string), new(metav1.NowMicro())
+		_, err = c.Client.CoordinationV1().Leases(metav1.NamespaceSystem).Update(ctx, lease, metav1.UpdateOptions{})
+		return err
+	})
 }
 
 // failFastLock reports errors that won't go away, because the elector itself retries after every error.

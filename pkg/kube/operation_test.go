@@ -119,7 +119,6 @@ func TestLosingTheLeaseEndsTheContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer release()
 	stolen.Store(true)
 	leases := c.Client.CoordinationV1().Leases("kube-system")
 	if _, err := leases.Update(t.Context(), leaseHeldBy("thief", time.Now()), metav1.UpdateOptions{}); err != nil {
@@ -132,6 +131,31 @@ func TestLosingTheLeaseEndsTheContext(t *testing.T) {
 	}
 	if cause := context.Cause(locked); !errors.Is(cause, errLeaseLost) {
 		t.Errorf("the context ended with %v", cause)
+	}
+	release()
+	if got := holderOf(t, c); got != "thief" {
+		t.Errorf("after the release, the holder is %q", got)
+	}
+}
+
+func TestReleaseOutlastsAConflict(t *testing.T) {
+	client := fake.NewClientset()
+	var refused atomic.Bool
+	client.PrependReactor("update", "leases", func(action clienttesting.Action) (bool, runtime.Object, error) {
+		lease, ok := action.(clienttesting.UpdateAction).GetObject().(*coordinationv1.Lease)
+		if ok && *lease.Spec.HolderIdentity == "" && !refused.Swap(true) {
+			return true, nil, apierrors.NewConflict(coordinationv1.Resource("leases"), OperationLease, errors.New("it was renewed"))
+		}
+		return false, nil, nil
+	})
+	c := &Cluster{Client: client}
+	_, release, err := c.LockOperation(t.Context(), "me", neverAbandoned)
+	if err != nil {
+		t.Fatal(err)
+	}
+	release()
+	if got := holderOf(t, c); got != "" {
+		t.Errorf("after the release, the holder is %q", got)
 	}
 }
 

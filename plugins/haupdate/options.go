@@ -7,7 +7,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -32,8 +31,6 @@ type Options struct {
 	Restart bool // also restart controllers whose settings haven't changed
 
 	StartMaintenance, EndMaintenance string // a host
-
-	began time.Time // before the first repair
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
@@ -94,7 +91,7 @@ func (o *Options) Run(ctx context.Context) error {
 	case o.EndMaintenance != "":
 		task = o.endMaintenance
 	default:
-		return o.repairAndUpdate(ctx)
+		task = o.repairAndUpdate(nil)
 	}
 	op, err := o.Connect(ctx, commandName)
 	if err != nil {
@@ -104,39 +101,27 @@ func (o *Options) Run(ctx context.Context) error {
 	return task(ctx, op)
 }
 
-// repairAndUpdate applies the cluster file. After a repair, it starts again with the new state of the hosts.
-func (o *Options) repairAndUpdate(ctx context.Context) error {
-	o.began = time.Now()
-	var done []*repair
-	for {
-		r, err := o.runOnce(ctx, done)
-		if r == nil || err != nil || o.DryRun != "none" {
+// repairAndUpdate returns the task that applies the cluster file, after the repairs in done. After each repair, it
+// starts again with the new state of the hosts.
+func (o *Options) repairAndUpdate(done []*repair) func(context.Context, *operation.Operation) error {
+	return func(ctx context.Context, op *operation.Operation) error {
+		r, err := planRepair(ctx, op, o.Restart)
+		if r == nil && err == nil {
+			r, err = reviveAPI(op.ControlPlane), op.Admit(ctx)
+		}
+		switch {
+		case err != nil:
+			return err
+		case r == nil:
+			return o.update(ctx, op, done)
+		case slices.ContainsFunc(done, r.repeats):
+			return fmt.Errorf("the repair hasn't helped: to see why, run `%s`", o.WithClusterFlags("kubectl ha-status"))
+		}
+		if err := op.Repair(ctx, r.steps, ask(op, r.plan)); err != nil || o.DryRun != "none" {
 			return err
 		}
-		done = append(done, r)
+		return op.Continue(ctx, o.repairAndUpdate(append(done, r)))
 	}
-}
-
-// runOnce runs the next repair and returns it, or else runs the update.
-func (o *Options) runOnce(ctx context.Context, done []*repair) (*repair, error) {
-	op, err := o.Connect(ctx, commandName)
-	if err != nil {
-		return nil, err
-	}
-	defer op.Close()
-	r, err := planRepair(ctx, op, o.Restart)
-	if r == nil && err == nil {
-		r, err = reviveAPI(op.ControlPlane), op.Admit(ctx)
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case r == nil:
-		return nil, o.update(ctx, op, done)
-	case slices.ContainsFunc(done, r.repeats):
-		return nil, fmt.Errorf("the repair hasn't helped: to see why, run `%s`", o.WithClusterFlags("kubectl ha-status"))
-	}
-	return r, op.Repair(ctx, r.steps, ask(op, r.plan))
 }
 
 // ask returns a function that shows a plan, and asks for confirmation. Without a plan, it's nil.
@@ -185,7 +170,7 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	}
 	confirm := ask(op, describe(d, admins)+consequences(d, op.LoadBalancer, o.DrainFlags))
 	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
-		result.Changed, result.Elapsed = result.Changed+len(repairs), time.Since(o.began)
+		result.Changed += len(repairs)
 		fmt.Fprintf(out, "%s.\n", result)
 		if len(upgraded(d.Controllers)) > 0 {
 			fmt.Fprint(out, op.ControlPlane.WayBack(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))

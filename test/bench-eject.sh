@@ -89,7 +89,7 @@ for _ in $(seq "${REPETITIONS:-3}"); do
     quiet
     note join hand "$(seconds join_by_hand)"
     # After a start, k0s takes a second to respond to the first `k0s status`. ha-join pays for that, and the script doesn't.
-    on "$leaver" 'until k0s status; do sleep 0.3; done' >/dev/null 2>&1
+    on "$leaver" "timeout 60 sh -c 'until k0s status; do sleep 0.3; done'" >/dev/null 2>&1
     quiet
     note eject ours "$(seconds ours ha_eject "$leaver" --yes --snapshot=etcd.db)"
     note eject before "$(before eject)"

@@ -19,7 +19,7 @@ import (
 // workers and load balancers belong to this cluster.
 func steps(op *operation.Operation, r *reset) []step.Step {
 	lb, s := op.LoadBalancer, op.Settings
-	workers := machine.Reset("Reset the workers", s, withK0s(r.workers))
+	workers := machine.Reset("Reset the workers", s, machine.Filter(r.workers, hasK0s))
 	workers.ID = "reset-workers"
 	return []step.Step{
 		r.backup.step("Take a last backup", r.name, s),
@@ -30,15 +30,13 @@ func steps(op *operation.Operation, r *reset) []step.Step {
 		loadbalancer.RemoveFiles("Remove the health check certificate", lb),
 		workers,
 		removeBackups("Remove backups from the hosts", s, r.hosts()),
-		machine.Reset("Reset the controllers", s, withK0s(r.controllers)),
+		machine.Reset("Reset the controllers", s, machine.Filter(r.controllers, hasK0s)),
 		uninstall("Uninstall k0s", s, r.hosts()),
 	}
 }
 
-// withK0s returns the hosts with a k0s binary. On others, /etc/cni and /opt/cni may belong to other software.
-func withK0s(hosts []*machine.Machine) []*machine.Machine {
-	return machine.Filter(hosts, func(m *machine.Machine) bool { return m.Facts.K0sPath != "" })
-}
+// hasK0s reports whether the host has a k0s binary. On others, /etc/cni and /opt/cni may belong to other software.
+func hasK0s(m *machine.Machine) bool { return m.Facts.K0sPath != "" }
 
 // stop stops and disables k0s. It leaves hosts alone where that's done, because an interrupted `k0s reset` may be
 // removing their service.

@@ -18,7 +18,11 @@ import (
 func (r *reset) announce(out io.Writer, lb *loadbalancer.LoadBalancer) {
 	fmt.Fprintf(out, "This deletes the cluster %s at %s:\n", r.name, lb.Config.Address)
 	for _, m := range r.hosts() {
-		fmt.Fprintf(out, "  %s (%s): remove k0s with its data and backups, /etc/cni and /opt/cni\n", m.Name(), m.Where())
+		what := "what's left of k0s, and its backups"
+		if hasK0s(m) {
+			what = "k0s with its data and backups, /etc/cni and /opt/cni"
+		}
+		fmt.Fprintf(out, "  %s (%s): remove %s\n", m.Name(), m.Where(), what)
 	}
 	for _, h := range lb.Hosts {
 		fmt.Fprintf(out, "  %s (%s): remove the cluster from HAProxy\n", h.Facts.Hostname, h.Where())

@@ -49,10 +49,15 @@ func (s *site) changeSecond() {
 	s.write(file)
 }
 
+// updateIdle lists the steps of ha-update that only run for a new version, new images, labels, a ClusterConfig or workers.
+var updateIdle = []string{
+	"stage-k0s", "save-backup", "copy-bundles", "update-nodes", "mark-workers", "update-clusterconfig", "update-workers",
+}
+
 func (s *site) updateKilled() {
 	s.changeSecond()
 	s.underLoad(func() {
-		idle := []string{"stage-k0s", "mark-workers", "update-clusterconfig", "update-workers", "update-configmap", "verify"}
+		idle := append([]string{"update-configmap"}, updateIdle...)
 		if r := s.killedEverywhere(haUpdate, idle, "--yes"); r.code != 0 {
 			s.t.Errorf("exit code %d", r.code)
 		}

@@ -149,6 +149,9 @@ func TestStartStopsOrphan(t *testing.T) {
 	if err := orphan.Start(); err != nil {
 		t.Fatal(err)
 	}
+	t.Cleanup(func() { _ = orphan.Process.Kill() })
+	// Start can return before the kernel has set up the new program's environment.
+	eventually(t, "the orphan has its environment", func() bool { return ours(orphan.Process.Pid) })
 	if err := os.WriteFile(p.PIDFile, []byte(strconv.Itoa(orphan.Process.Pid)+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -5,86 +5,155 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Removal is the plan for removing the managed block.
 type Removal struct {
-	// Config is the file without the block. Every other byte stays the same.
+	// Config is the file without the block. Every byte outside the block stays.
 	Config []byte
-	// Idle says that HAProxy then serves nothing. It can refuse to start with such a configuration, so it has to stop.
+	// Idle says that HAProxy only serves this cluster. It can refuse to run without a frontend, so it has to stop.
 	Idle bool
+	// Backup is the path of the file from before the block replaced hand-written sections, or empty if there's none.
+	Backup string
+	// Restores says that Config has these sections again, and so equals the backup.
+	Restores bool
+
+	cur *Current
 }
 
-// PlanRemoval returns the plan for removing the managed block. It's nil if there's no block, and HAProxy has noticed
-// that.
-func PlanRemoval(cur *Current) (*Removal, error) {
+// planRemoval returns the plan for removing the managed block. It's nil if there's no block, and HAProxy has noticed
+// that. It restores the backup, unless that would undo a later edit, or put other sites at risk.
+func planRemoval(cur *Current, backup File) (*Removal, error) {
 	block, found, err := FindBlock(cur.Config)
 	if err != nil || !found && !cur.Unconfirmed {
 		return nil, err
 	}
-	sections, err := readUserSections(cur.Config, cur.Others)
+	plan := &Removal{Config: slices.Concat(cur.Config[:block.Start], cur.Config[block.End:]), Backup: backup.Path, cur: cur}
+	sections, err := readUserSections(plan.Config, cur.Others)
 	if err != nil {
 		return nil, err
 	}
-	serves := func(s *section) bool { // the other sections, such as resolvers, only support these
+	plan.Idle = !slices.ContainsFunc(sections.all(), func(s *section) bool {
+		// The other sections, such as resolvers, only support these.
 		return s.isFrontend() || slices.Contains([]string{"log-forward", "peers", "program"}, s.keyword)
+	})
+	original := completeLine(backup.Content)
+	adopted, unedited := adoptedFrontends(original, plan.Config, cur.Spec.Ports)
+	if backup.Path != "" && unedited && (plan.Idle || !slices.ContainsFunc(adopted, (*frontend).risky)) {
+		plan.Config, plan.Restores = original, true
 	}
-	return &Removal{
-		Config: slices.Concat(cur.Config[:block.Start], cur.Config[block.End:]),
-		Idle:   !slices.ContainsFunc(sections.all(), serves),
-	}, nil
+	return plan, nil
 }
 
-// RemoveBlock removes the managed block from the file, and reloads HAProxy. If HAProxy then serves nothing, RemoveBlock
+// adoptedFrontends returns the frontends on these ports that the original file has, and the rest lacks. unedited says
+// that they and their backends are the only difference.
+func adoptedFrontends(original, rest []byte, ports Ports) (adopted []*frontend, unedited bool) {
+	user, remaining := userSections{own: parseSections(original)}, parseSections(rest)
+	var gone []*section
+	served := map[int]bool{}
+	for _, f := range user.frontends(ports) {
+		if slices.ContainsFunc(remaining, func(s *section) bool { return s.String() == f.String() }) {
+			continue
+		}
+		for _, port := range f.ports {
+			if served[port] { // the user may have deleted the frontend of another cluster
+				return nil, false
+			}
+			served[port] = true
+		}
+		adopted = append(adopted, f)
+		gone = slices.Concat(gone, []*section{f.section}, user.backends(f.section, "default_backend"))
+	}
+	inOrder := slices.DeleteFunc(user.own, func(s *section) bool { return !slices.Contains(gone, s) })
+	return adopted, bytes.Equal((&Adoption{cfg: original, sections: inOrder}).Remaining(), rest)
+}
+
+// risky reports whether the frontend of a deleted cluster could harm HAProxy's other sites. HAProxy doesn't start if a
+// bind address or a server's DNS name is gone, and a loop uses up all its connections.
+func (f *frontend) risky() bool {
+	needsAddress := func(b BoundPort) bool {
+		address, known := bindAddress(b.Address)
+		return !known || !isWildcard(address)
+	}
+	needsDNS := func(server string) bool {
+		host, _, _ := net.SplitHostPort(server)
+		_, err := ipaddr.Parse(host)
+		return err != nil
+	}
+	return f.loops() || slices.ContainsFunc(f.binds, needsAddress) || slices.ContainsFunc(f.servers, needsDNS)
+}
+
+// PlanRemoval returns the plan for removing the managed block, or nil if there's nothing to do.
+func (b *Balancer) PlanRemoval(ctx context.Context) (*Removal, error) {
+	cur, err := b.Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	backup, err := b.original(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return planRemoval(cur, backup)
+}
+
+// RemoveBlock removes the managed block from the file, and reloads HAProxy. If HAProxy serves nothing else, RemoveBlock
 // calls stop instead. If it's interrupted, the next call finishes the work.
 func (b *Balancer) RemoveBlock(ctx context.Context, stop func(context.Context) error) error {
 	return b.locked(ctx, func() error {
-		cur, err := b.Current(ctx)
-		if err != nil {
-			return err
-		}
-		plan, err := PlanRemoval(cur)
+		plan, err := b.PlanRemoval(ctx)
 		if err != nil || plan == nil {
 			return err
 		}
-		if err := b.writeWithout(ctx, cur, plan); err != nil {
-			return err
-		}
-		switch {
-		case plan.Idle:
+		if plan.Idle { // first, because a restored file no longer shows that it's idle
 			err = stop(ctx)
-		case cur.Running:
+		}
+		if err == nil {
+			err = b.writeWithout(ctx, plan)
+		}
+		if err == nil && !plan.Idle && plan.cur.Running {
 			err = b.reloadWithout(ctx)
 		}
 		if err == nil {
 			err = b.remove(ctx, b.spec.SocketPath)
 		}
+		if err == nil && plan.Restores { // otherwise, the reset of a later cluster could restore it again
+			err = b.remove(ctx, plan.Backup)
+		}
 		if err != nil {
 			return err
 		}
-		return b.remove(ctx, unconfirmedPath(cur.Path))
+		return b.remove(ctx, unconfirmedPath(plan.cur.Path))
 	})
 }
 
-// Originals lists the backups of the file from before the block replaced hand-written sections.
-func (b *Balancer) Originals(ctx context.Context) ([]string, error) {
-	if err := b.locate(ctx); err != nil {
-		return nil, err
-	}
-	out, err := b.machine.Output(ctx, shell.Format(`for f in %s*; do [ ! -f "$f" ] || grep -qF %s "$f" || echo "$f"; done`,
+// original reads the latest backup without the block. If there's none, it returns the zero File.
+func (b *Balancer) original(ctx context.Context) (File, error) {
+	path, err := b.machine.Output(ctx, shell.Format(
+		`for f in %s*; do [ ! -f "$f" ] || [ -L "$f" ] || grep -qF %s "$f" || echo "$f"; done | tail -n 1`,
 		b.config+backupInfix, beginMarker), nil)
-	return strings.Fields(out), err
+	if path = strings.TrimSpace(path); err != nil || path == "" {
+		return File{}, err
+	}
+	content, err := b.machine.ReadFile(ctx, path)
+	return File{Path: path, Content: content}, err
 }
 
 // writeWithout writes the file without the block. If the block was all that it had, it deletes the file.
-func (b *Balancer) writeWithout(ctx context.Context, cur *Current, plan *Removal) error {
-	if !plan.Idle {
-		if err := b.Validate(ctx, plan.Config); err != nil {
+func (b *Balancer) writeWithout(ctx context.Context, plan *Removal) error {
+	cur := plan.cur
+	if !plan.Idle && (cur.HasBlock || cur.Running) {
+		err := b.Validate(ctx, plan.Config)
+		if _, rejected := errors.AsType[*ValidationError](err); rejected && plan.Restores {
+			return fmt.Errorf("%w: to continue without your old sections, move %s to another folder", err, plan.Backup)
+		}
+		if err != nil {
 			return err
 		}
 	}

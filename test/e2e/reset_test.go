@@ -155,6 +155,36 @@ func TestResetKilledAtAnyStep(t *testing.T) {
 	s.checkNodes(hosts...)
 }
 
+// TestResetRestoresAdoptedSections deletes a cluster whose load balancers were configured by hand. The first serves
+// nothing else. On the last, HAProxy rejects the old section, because a file is gone.
+func TestResetRestoresAdoptedSections(t *testing.T) {
+	const idle, shared, broken = loadBalancer, secondBalancer, "haproxy-3"
+	s := newSite(t, guide[0], idle+":haproxy", shared+":haproxy", broken+"=4.12:haproxy")
+	const web = "\nfrontend web\n    bind :8080\n    http-request return status 200"
+	api := "listen api\n    bind :6443\n    mode tcp\n    server cp " + s.host(guide[0]).Address().String() + ":6443"
+	s.sh(broken, "cp /etc/ssl/certs/ca-certificates.crt /etc/old.crt")
+	before := map[string]string{}
+	for name, more := range map[string]string{idle: "", shared: web, broken: " check check-ssl ca-file /etc/old.crt" + web} {
+		before[name] = s.sh(name, "echo '"+api+more+"' >>"+haproxyConfig+" && systemctl restart haproxy && cat "+haproxyConfig)
+	}
+	s.write(clusterFile{members: controller(guide[0]), balancers: []string{idle, shared, broken}, address: s.virtualAddress()})
+	s.mustInit("--adopt-haproxy")
+
+	backup := s.sh(broken, "rm /etc/old.crt && ls "+haproxyConfig+".*backup*")
+	s.says(s.reset(1, confirmed), "move "+backup)
+	s.sh(broken, "mv "+backup+" /root")
+	s.reset(0, confirmed)
+	for _, name := range []string{idle, shared} {
+		if after := s.sh(name, "cat "+haproxyConfig+" $(ls "+haproxyConfig+".*backup* 2>/dev/null)"); after != before[name] {
+			t.Errorf("%s had\n%s\nand now has\n%s", name, before[name], after)
+		}
+	}
+	s.sh(shared, "curl -fsS http://localhost:8080 && ss -Hltn | grep ':6443 '")
+	s.sh(broken, "curl -fsS http://localhost:8080")
+	s.checkUninstalled(guide[0], idle, broken)
+	s.says(s.reset(0, confirmed), "Nothing changed")
+}
+
 // TestResetSparesOtherClusters has cluster files that list hosts of a second cluster.
 func TestResetSparesOtherClusters(t *testing.T) {
 	const ours, theirs, theirWorker = "cp4", "cp5", "worker-1"

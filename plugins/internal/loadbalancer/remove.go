@@ -87,21 +87,22 @@ func ReleaseAddress(title string, lb *LoadBalancer) step.Step {
 	}.Step("release-address", title, lb.Settings))
 }
 
-// RemoveBlock removes the managed block from HAProxy's file. If HAProxy serves nothing else, it shuts it down. Sections
-// that the block has replaced don't come back, because they only lead to this cluster's controllers.
+// RemoveBlock removes the managed block from HAProxy's file, and restores the sections that it has replaced. If HAProxy
+// serves nothing else, it shuts it down.
 func RemoveBlock(title string, lb *LoadBalancer) step.Step {
 	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
 		Hosts: machine.Filter(lb.Hosts, (*HAProxyMachine).installed),
 		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
-			current, err := lb.client(h, h.certified).Current(ctx)
-			if err != nil {
-				return nil, err
-			}
-			plan, err := haproxy.PlanRemoval(current)
+			plan, err := lb.client(h, h.certified).PlanRemoval(ctx)
 			if err != nil || plan == nil {
 				return nil, err
 			}
-			actions := []string{"remove the kubectl-ha block from " + current.Path}
+			actions := []string{"remove the kubectl-ha block from " + lb.Config.ConfigPath}
+			if plan.Restores {
+				actions = append(actions, "restore your own sections from "+plan.Backup+", and delete that copy")
+			} else if plan.Backup != "" {
+				actions = append(actions, "leave your old sections in "+plan.Backup)
+			}
 			if !plan.Idle {
 				return append(actions, "reload HAProxy"), nil
 			}
@@ -113,13 +114,13 @@ func RemoveBlock(title string, lb *LoadBalancer) step.Step {
 		},
 		Run: func(ctx context.Context, h *HAProxyMachine) error {
 			client := lb.client(h, h.certified)
-			originals, err := client.Originals(ctx)
-			if err != nil {
+			plan, err := client.PlanRemoval(ctx)
+			if err != nil || plan == nil {
 				return err
 			}
-			if len(originals) > 0 {
-				lb.Report.Warn(fmt.Sprintf("%s: your own sections for this cluster don't come back: if you need them, "+
-					"copy them from %s", h.Where(), originals[len(originals)-1]))
+			if plan.Backup != "" && !plan.Restores {
+				lb.Report.Warn(fmt.Sprintf("%s: restoring your old sections could undo later edits, or break other sites: "+
+					"if you need them, copy them from %s", h.Where(), plan.Backup))
 			}
 			return client.RemoveBlock(ctx, h.shutDown)
 		},

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/lbclient"
+	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper/wire"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
@@ -35,6 +37,20 @@ func TestAlpineHosts(t *testing.T) {
 	file := clusterFile{members: controller(guide...), lbUser: "ops"}
 	file.members[0].user, file.members[2].user = "ops", "ops"
 	s.runAllCommands(file)
+}
+
+// TestAlpineLoadBalancerWithSyncer lets the syncer log in as its own user, with the rule for doas from
+// docs/how-to/syncer.md.
+func TestAlpineLoadBalancerWithSyncer(t *testing.T) {
+	s := newSite(t, guide[0], loadBalancer+":alpine")
+	s.sh(loadBalancer, "echo 'permit nopass nosudo cmd "+helperPath+" args' >>/etc/doas.conf")
+	s.write(clusterFile{members: controllerWorker(guide[0]), more: []string{s.askForSyncer(", user: nosudo")}})
+	s.mustInit()
+	key := s.syncerKey()
+	s.checkKey("nosudo", key)
+	client := lbclient.Client{Client: s.login("nosudo", key)}
+	_, err := client.Apply(t.Context(), []wire.BackendServer{{Name: guide[0], Address: s.host(guide[0]).Address(), Active: true}})
+	s.must(err)
 }
 
 // variantSite creates the guide's four hosts with a flavour.

@@ -54,7 +54,13 @@ func readAccess(ctx context.Context, h *loadbalancer.HAProxyMachine, user string
 			"connects to")
 	}
 	a := &access{user: user, address: netip.AddrPortFrom(address.Unmap(), uint16(sshPort(h)))}
-	a.doas = h.Facts.Elevate == "doas"
+	elevate := h.Facts.Elevate
+	if elevate == "" && user != "" { // the administrator is root, and has needed neither
+		if elevate, err = h.Conn.Output(ctx, shell.Script("command -v sudo || command -v doas || true"), nil); err != nil {
+			return nil, err
+		}
+	}
+	a.doas = path.Base(elevate) == "doas"
 	if a.user == "" {
 		if a.user, err = h.Conn.Output(ctx, shell.Script(`echo "${SUDO_USER:-${DOAS_USER:-root}}"`), nil); err != nil {
 			return nil, err

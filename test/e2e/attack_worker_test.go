@@ -116,7 +116,7 @@ func (s *site) fakeK0s(name, version string) {
 func (s *site) neverPrints(texts ...string) {
 	s.t.Helper()
 	for _, command := range [][]string{
-		{haStatus}, {haStatus, "-o", "json"}, {haInit, "--dry-run"}, {haUpdate, "--dry-run", "-v"}, {haUpdate},
+		{haStatus}, {haStatus, "-o", "json"}, {haInit, "--dry-run", "-v"}, {haUpdate, "--dry-run", "-v"}, {haUpdate},
 	} {
 		r := s.run(s.t.Context(), command[0], append(command[1:], "-f", "cluster.yaml")...)
 		for _, text := range texts {

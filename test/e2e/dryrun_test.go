@@ -18,7 +18,10 @@ func TestADryRunPrintsThePlanThatARunExecutes(t *testing.T) {
 	s := bareSite(t, "guide")
 	s.write(clusterFile{members: controller(guide...)})
 	before := s.everything()
-	dry := s.mustInit("--dry-run=client")
+	if lines := strings.Count(s.mustInit("--dry-run").stdout, "\n"); lines > 200 {
+		t.Errorf("without -v, the dry run has %d lines", lines)
+	}
+	dry := s.mustInit("--dry-run=client", "-v")
 	if after := s.everything(); after != before {
 		t.Errorf("a dry run changed something: before\n%s\nafter\n%s", before, after)
 	}

@@ -145,7 +145,7 @@ func (lb *LoadBalancer) detailAfter(ctx context.Context, servers, before Servers
 			return nil, err
 		}
 		if diff := splitDiff(plan.Diff()); len(diff) > 0 {
-			lines = append(lines, h.Conn.Name()+": its configuration file will then be")
+			lines = append(lines, h.Conn.Name()+": all steps together change its configuration like this")
 			lines = append(lines, diff...)
 		}
 	}

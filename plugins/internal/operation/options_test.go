@@ -1,6 +1,7 @@
 package operation
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -108,7 +109,7 @@ func TestDryRunHidesSkippedSteps(t *testing.T) {
 	t.Setenv("LC_ALL", "C.UTF-8")
 	skipped := step.Step{Title: "Join the workers"}.SkipIf(func() string { return "there are none" })
 	for verbose, want := range map[bool]string{
-		false: "└─  1. run   Verify\nNothing changed (dry run). To see 1 skipped step, add -v.\n",
+		false: "└─  2. run   Verify\nNothing changed (dry run). To see 1 skipped step, add -v.\n",
 		true:  "├─  1. skip  Join the workers: there are none\n└─  2. run   Verify\nNothing changed (dry run).\n",
 	} {
 		streams, _, out, _ := genericiooptions.NewTestIOStreams()
@@ -116,6 +117,23 @@ func TestDryRunHidesSkippedSteps(t *testing.T) {
 		err := op.printPlan(t.Context(), []step.Step{skipped, {Title: "Verify"}})
 		if err != nil || out.String() != "kubectl ha-init\n"+want {
 			t.Errorf("-v=%v: got %v\n%s", verbose, err, out)
+		}
+	}
+}
+
+func TestShortenOnlyHidesNewBlocks(t *testing.T) {
+	const header = "--- f\n+++ f (new)\n@@ -1 +1 @@"
+	const block = "\n+# BEGIN kubectl-ha a\n+listen api\n+# END kubectl-ha a"
+	for name, c := range map[string]struct{ text, summary string }{
+		"new block":           {header + "\n global" + block, "add the kubectl-ha block to f (3 lines)"},
+		"the user's file":     {text: header + "\n+x"},
+		"more than the block": {text: header + "\n+x" + block},
+		"adoption":            {text: header + "\n-listen old" + block},
+		"hook":                {text: "cp1: run cat <<END\n" + block},
+	} {
+		shown, hidden := shorten([]report.Branch{{Below: []report.Branch{{Text: c.text}}}}, []step.Planned{{}})
+		if got := shown[0].Below[0].Text; got != cmp.Or(c.summary, c.text) || (len(hidden) > 0) != (c.summary != "") {
+			t.Errorf("%s: got %q, and hid %q", name, got, hidden)
 		}
 	}
 }

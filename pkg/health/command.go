@@ -87,6 +87,8 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
 	quorum := d.Etcd.HasQuorum()
 	switch {
+	case quorum && c.LostData(d.Etcd.Members): // nothing can finish until it's replaced
+		return nil
 	case all.Restored && (quorum || len(d.Etcd.Members) < 2):
 		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case quorum && c.Unfinished != nil && c.Unfinished.Isolated && c.MemberID == 0:

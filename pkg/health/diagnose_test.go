@@ -537,3 +537,12 @@ func FuzzDiagnose(f *testing.F) {
 		}
 	})
 }
+
+func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {
+	s := healthy{load(t, "testdata/healthy.json")}
+	s.Controllers[0].Unfinished = &Record{Command: "ha-recover", Restored: true}
+	s.wipe(2)
+	if got := Obstacles(s.Snapshot, "ha-init"); len(got) != 1 || got[0].ID != DataLost {
+		t.Errorf("got %v", got)
+	}
+}

@@ -10,6 +10,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
+// LostData reports whether the host is a voter without etcd data. Such a member can't start again.
+func (c Controller) LostData(members []etcd.Member) bool {
+	member, found := c.Member(members)
+	return found && !member.Idle() && c.SSH == nil && !c.EtcdData
+}
+
 // notMember finds a host that isn't a voter with its own data.
 func (d *diagnosis) notMember(c Controller) *Finding {
 	member, found := c.Member(d.Etcd.Members)
@@ -23,7 +29,7 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	case d.CA() == "" && !c.EtcdData: // only an unreachable host could tell whether there's a control plane
 		return new(finding(NotJoined, Warning, c.Name, "there's no controller on "+theHosts+" yet").
 			fix(d.command("Once all hosts are reachable", "ha-init")))
-	case voter && !c.EtcdData:
+	case c.LostData(d.Etcd.Members):
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").
 			fix(d.replace("To add it again", c)...))

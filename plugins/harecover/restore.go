@@ -229,12 +229,15 @@ func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) 
 }
 
 // chooseSeed finds out whether the run continues an interrupted one. Otherwise, all etcd data is replaced.
-// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has created
-// an empty etcd cluster.
 func (r *restoration) chooseSeed(cp *controlplane.ControlPlane, state etcd.State) {
 	withData := machine.Filter(cp.Controllers(), func(m *controlplane.Controller) bool { return m.EtcdData })
 	i := slices.IndexFunc(withData, r.continues)
-	if i < 0 || len(withData) > 1 && !withData[i].Starts() || state.Split() {
+	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has
+	// created an empty etcd cluster.
+	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || state.Split()
+	// A host that was reset after it joined can't join again, and etcd may need it for the quorum.
+	wasReset := func(m *controlplane.Controller) bool { return !m.Starts() && m.Seen.LostData(state.Members) }
+	if i < 0 || split || slices.ContainsFunc(cp.Controllers(), wasReset) {
 		r.replaced = withData
 		return
 	}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -19,6 +20,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
 const replaceLab = "--replace-cluster=lab"
@@ -101,6 +104,32 @@ func TestRestoreInPlace(t *testing.T) {
 		s.checkExactly(later)
 		s.checkUpdated()
 	})
+}
+
+// TestRestoreFaultsResetByHand interrupts a restore, and resets a controller that has already joined again. Both a rerun
+// and the advice of ha-status have to repair that.
+func TestRestoreFaultsResetByHand(t *testing.T) {
+	s := newSite(t, "guide")
+	s.write(clusterFile{members: controller(guide...)})
+	s.mustInit()
+	s.backup(0, "--output-file", "good.tar.gz")
+	for range 2 { // the second run only gets that far if it starts over
+		s.killedAt("add-to-load-balancer", haRecover, "--from-backup=good.tar.gz", replaceLab)
+		s.sh(guide[2], stopNow+"k0s reset")
+	}
+	s.says(s.haInit(), "kubectl ha-eject "+guide[2])
+
+	var status struct{ Findings health.Findings }
+	s.must(json.Unmarshal([]byte(s.run(t.Context(), haStatus, "-f", "cluster.yaml", "-o", "json").stdout), &status))
+	lost := status.Findings.With(health.DataLost)
+	if len(lost) != 1 {
+		t.Fatalf("findings: %v", status.Findings)
+	}
+	for _, action := range lost[0].Fix {
+		s.act(action)
+	}
+	s.awaitFinding("")
+	s.checkControlPlane(3)
 }
 
 // verifyBackups verifies good.tar.gz, and copies of it that have a defect. key is the EncryptionConfiguration.

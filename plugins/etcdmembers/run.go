@@ -111,7 +111,7 @@ func (o *Options) watch(ctx context.Context) error {
 			if latest.connection == nil {
 				continue
 			}
-			polling, cancel := withTimeout(ctx, min(o.RequestTimeout, o.Interval))
+			polling, cancel := withTimeout(ctx, o.RequestTimeout)
 			latest = latest.connection.refresh(polling)
 			cancel()
 		}

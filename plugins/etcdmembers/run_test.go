@@ -104,7 +104,7 @@ func TestRunFailsIfItFindsNoMembers(t *testing.T) {
 
 func TestWatchShowsOtherMembersAndReconnectsIfOneDoesNotRespond(t *testing.T) {
 	c := newCluster(t)
-	c.o.Watch, c.o.Interval = true, 5*time.Millisecond
+	c.o.Watch, c.o.Interval = true, time.Nanosecond // members may need longer than the interval to respond
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &tables{c: c, cancel: cancel}
 	c.o.Out = out

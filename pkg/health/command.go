@@ -86,9 +86,12 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	}
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
 	quorum := d.Etcd.HasQuorum()
+	lostData := func(c Controller) bool { return c.LostData(d.Etcd.Members) }
 	switch {
-	case quorum && c.LostData(d.Etcd.Members): // nothing can finish until it's replaced
+	case quorum && lostData(c): // nothing can finish until it's replaced
 		return nil
+	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
+		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
 	case all.Restored && (quorum || len(d.Etcd.Members) < 2):
 		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case quorum && c.Unfinished != nil && c.Unfinished.Isolated && c.MemberID == 0:

@@ -545,4 +545,7 @@ func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {
 	if got := Obstacles(s.Snapshot, "ha-init"); len(got) != 1 || got[0].ID != DataLost {
 		t.Errorf("got %v", got)
 	}
+	if got := Diagnose(s.Snapshot).Findings.With(Interrupted); len(got) != 1 || firstCommand(got[0].Fix) != "" {
+		t.Errorf("no command can finish the restore yet, but got %v", got)
+	}
 }

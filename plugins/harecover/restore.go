@@ -215,12 +215,12 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVe
 	return slices.Concat(problems, machine.Problems(err), r.checkGone(ctx, op), r.checkRejoin(ctx, op))
 }
 
-// checkRejoin returns what would stop the run once a cluster's controllers have stopped.
+// checkRejoin returns what would stop the run halfway, before the other hosts use the restored control plane.
 func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) []error {
-	if len(r.replaced) == 0 {
-		return nil
-	}
 	cp := op.ControlPlane
+	if len(r.replaced) == 0 { // HAProxy may have hand-written sections, for example after ha-reset
+		return op.LoadBalancer.Check(ctx, cp.Addresses(), cp.AllServers)
+	}
 	noSpace := machine.Each(ctx, r.replaced, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		return m.K0s.CheckCopy(ctx)
 	})

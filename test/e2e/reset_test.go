@@ -183,6 +183,14 @@ func TestResetRestoresAdoptedSections(t *testing.T) {
 	s.sh(broken, "curl -fsS http://localhost:8080")
 	s.checkUninstalled(guide[0], idle, broken)
 	s.says(s.reset(0, confirmed), "Nothing changed")
+
+	// The restore that ha-reset suggests takes the sections over again, unless they lead somewhere else.
+	s.sh(idle, "sed -i.ours 's/server cp .*/server cp 192.0.2.1:6443/' "+haproxyConfig)
+	s.says(s.recover(1, "--yes", "--from-backup", firstBackup), "192.0.2.1:6443")
+	s.checkUninstalled(guide[0])
+	s.sh(idle, "mv "+haproxyConfig+".ours "+haproxyConfig)
+	s.recover(0, "--yes", "--from-backup", firstBackup)
+	s.eventually("the API works", s.writes)
 }
 
 // TestResetSparesOtherClusters has cluster files that list hosts of a second cluster.

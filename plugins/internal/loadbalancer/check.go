@@ -120,7 +120,7 @@ func (lb *LoadBalancer) ConfirmAdoption(
 				return nil
 			}
 			return confirmer.Confirm(ctx, "Let kubectl-ha manage these sections? It keeps a backup of the file.",
-				"use --adopt-haproxy")
+				"use --yes, or ha-init's --adopt-haproxy")
 		})
 		if err != nil {
 			return err

@@ -60,7 +60,7 @@ func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 }
 
 func TestAllCommandsReachHostsInTheSameWay(t *testing.T) {
-	shared := strings.Fields("filename kubeconfig ssh-key ssh-user ssh-port ssh-config request-timeout verbose")
+	shared := strings.Fields("filename lb kubeconfig ssh-key ssh-user ssh-port ssh-config request-timeout verbose")
 	walk(func(_ plugin, command *cobra.Command, _ []string) {
 		for _, name := range shared {
 			if command.Flag(name) == nil {
@@ -80,7 +80,7 @@ func TestCommandsAcceptTheFlagsThatWeSuggest(t *testing.T) {
 		if err := command.ParseFlags(line[2+len(args):]); err != nil {
 			t.Errorf("%s: %v", line, err)
 		}
-		if lb := command.Flag("lb"); lb != nil && !lb.Changed {
+		if !command.Flag("lb").Changed {
 			t.Errorf("%s drops --lb", line)
 		}
 	})

@@ -295,11 +295,8 @@ func (s Selection) Command(name string, args ...string) []string {
 			command = append(command, flag...)
 		}
 	}
-	usesBalancers := name != "ha-backup" && (name != "etcd-members" || slices.Contains(args, "defrag"))
 	for _, lb := range s.Balancers {
-		if usesBalancers {
-			command = append(command, "--lb", lb)
-		}
+		command = append(command, "--lb", lb)
 	}
 	return command
 }

@@ -28,7 +28,6 @@ the others. For that, it drains the controller in the load balancer, and restart
 		Args: arguments(0, 0, "this command defragments all members"),
 		RunE: o.run(func(command *cobra.Command, _ []string) error { return o.defrag(command.Context()) }),
 	})
-	o.AddBalancers(command.Flags())
 	o.AddTimeout(command.Flags())
 	return command
 }

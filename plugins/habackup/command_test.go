@@ -54,7 +54,6 @@ func TestInvalidCommandLines(t *testing.T) {
 		"specify one backup":                {"verify"},
 		"--output=yaml: want one of table":  {"list", "-o", "yaml"},
 		"unknown shorthand flag: 'o'":       {"-o", "json"},
-		"unknown flag: --lb":                {"--lb", "10.10.4.10"},
 	} {
 		if err := run(args...); cli.ExitCode(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %s", args, err, want)

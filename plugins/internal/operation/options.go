@@ -40,7 +40,8 @@ type Options struct {
 	// ConnectTimeout limits the time to connect to each host. If it's 0, that may take as long as two responses.
 	ConnectTimeout time.Duration
 
-	// ControllersOnly is set for commands that don't need a load balancer. They ignore the one in the cluster file.
+	// ControllersOnly is set for commands that don't need a load balancer. They ignore the one in the cluster file,
+	// and only pass --lb on to the commands that they suggest.
 	ControllersOnly bool
 
 	// NotAwaited reports whether the command can start although a controller isn't ready yet.
@@ -89,18 +90,11 @@ func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
 	o.flags = flags
 	flags.StringVarP(&o.File, "filename", "f", o.File, "cluster file")
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "your kubeconfig, if it isn't $KUBECONFIG or ~/.kube/config")
-	if !o.ControllersOnly {
-		o.AddBalancers(flags)
-	}
+	flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
+		"HAProxy host that isn't in the cluster file, as [USER@]HOST[:PORT]; can be repeated")
 	o.addSSHFlags(flags)
 	flags.DurationVar(&o.RequestTimeout, "request-timeout", o.RequestTimeout, "how long a host may take to respond")
 	flags.BoolVarP(&o.Verbose, cli.VerboseFlag, "v", false, "also show skipped steps, commands on hosts, and logs")
-}
-
-// AddBalancers adds --lb.
-func (o *Options) AddBalancers(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
-		"HAProxy host that isn't in the cluster file, as [USER@]HOST[:PORT]; can be repeated")
 }
 
 // AddFlags adds the flags of all commands that run a list of steps.

@@ -30,12 +30,11 @@ func parse(t *testing.T, args ...string) *Options {
 }
 
 func TestWithClusterFlags(t *testing.T) {
-	lb := []string{"-f", "c.yaml", "--lb", "lb1", "--lb", "ops@lb2"}
 	for name, c := range map[string]struct {
 		args          []string
 		command, want string
 	}{
-		"current context": {[]string{"--timeout", "1m", "--lb", "10.10.4.10"}, "kubectl etcd-members", ""},
+		"current context": {[]string{"--timeout", "1m"}, "kubectl etcd-members", ""},
 		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl etcd-members", " -f prod/cluster.yaml"},
 		"context":         {[]string{"--context=prod"}, "kubectl etcd-members", " --context prod"},
 		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha-eject cp1", " --data-dir /data"},
@@ -43,9 +42,8 @@ func TestWithClusterFlags(t *testing.T) {
 			"kubectl etcd-members", " --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
 		"cluster file and context": {[]string{"--context", "it's", "-f", "c.yaml"},
 			"kubectl etcd-members", ` -f c.yaml --context 'it'\''s'`},
-		"--lb":                {lb, "kubectl ha-join", " -f c.yaml --lb lb1 --lb ops@lb2"},
-		"--lb for defrag":     {lb, "kubectl etcd-members defrag", " -f c.yaml --lb lb1 --lb ops@lb2"},
-		"no --lb for backups": {lb, "kubectl ha-backup verify 'my  backup'", " -f c.yaml"},
+		"--lb": {[]string{"-f", "c.yaml", "--lb", "lb1", "--lb", "ops@lb2"},
+			"kubectl ha-backup verify 'my  backup'", " -f c.yaml --lb lb1 --lb ops@lb2"},
 		"command that needs a file": {[]string{"--context=prod", "--ssh-key=id"},
 			"kubectl ha-update", " -f FILE --ssh-key id"},
 	} {
@@ -58,7 +56,7 @@ func TestWithClusterFlags(t *testing.T) {
 func TestMessagesSelectTheSameCluster(t *testing.T) {
 	const message = "run `kubectl etcd-members remove d4 -f FILE` or `kubectl ha-recover -f FILE`, or use -f FILE"
 	for args, want := range map[string]string{
-		"-f c.yaml --lb lb1": "`kubectl etcd-members remove d4 -f c.yaml` or `kubectl ha-recover -f c.yaml --lb lb1`",
+		"-f c.yaml --lb lb1": "`kubectl etcd-members remove d4 -f c.yaml --lb lb1` or `kubectl ha-recover -f c.yaml --lb lb1`",
 		"--context prod":     "`kubectl etcd-members remove d4 --context prod` or `kubectl ha-recover -f FILE`",
 	} {
 		var out strings.Builder

@@ -24,12 +24,11 @@ const OperationLease = "kubectl-ha"
 // OperationHold is the time after which the Lease expires if its holder doesn't renew it.
 const OperationHold = time.Minute
 
-// leaseTiming has the durations for leader election.
-type leaseTiming struct{ hold, renew, retry time.Duration }
-
-func operationTiming() leaseTiming {
-	return leaseTiming{hold: OperationHold, renew: 45 * time.Second, retry: 2 * time.Second}
-}
+// The other durations of the leader election for that Lease.
+const (
+	renewDeadline = 45 * time.Second
+	retryPeriod   = 2 * time.Second
+)
 
 // OperationHeldError means that another command is changing the control plane.
 type OperationHeldError struct {
@@ -41,7 +40,7 @@ func (e *OperationHeldError) Error() string {
 	holder := regexp.MustCompile(`, boot [^,]*`).ReplaceAllString(e.Holder, "") // only cli.Abandoned needs it
 	return fmt.Sprintf("another command is changing the control plane: %s, since %s. Wait until it's done. If it no "+
 		"longer runs, its lock expires within %s. To delete the lock now, run `kubectl -n %s delete lease %s`", holder,
-		e.Since.Local().Format(time.DateTime), operationTiming().hold, metav1.NamespaceSystem, OperationLease)
+		e.Since.Local().Format(time.DateTime), OperationHold, metav1.NamespaceSystem, OperationLease)
 }
 
 // errLeaseLost is the cause if a command stops because another one has its Lease.
@@ -56,11 +55,6 @@ var errLeaseLost = errors.New("lost the lock on the control plane, because anoth
 // LockOperation then takes the Lease without waiting until it expires.
 func (c *Cluster) LockOperation(ctx context.Context, holder string,
 	abandoned func(holder string) bool) (locked context.Context, release func(), err error) {
-	return c.lockOperation(ctx, holder, abandoned, operationTiming())
-}
-
-func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned func(string) bool,
-	timing leaseTiming) (context.Context, func(), error) {
 	if err := c.ClearOperation(ctx, abandoned); err != nil {
 		return nil, nil, err
 	}
@@ -76,7 +70,7 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 			Client:     c.Client.CoordinationV1(),
 			LockConfig: resourcelock.ResourceLockConfig{Identity: holder},
 		}, permanent},
-		LeaseDuration: timing.hold, RenewDeadline: timing.renew, RetryPeriod: timing.retry,
+		LeaseDuration: OperationHold, RenewDeadline: renewDeadline, RetryPeriod: retryPeriod,
 		Callbacks: leaderelection.LeaderCallbacks{
 			OnStartedLeading: func(context.Context) { markAcquired() },
 			OnStoppedLeading: func() {},
@@ -98,15 +92,14 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 			leaderelection.RunOrDie(electing, election)
 		}
 	}()
-	release := func() {
+	release = func() {
 		stop()
 		<-ended
-		releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), timing.renew)
+		releasing, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewDeadline)
 		defer cancel()
 		_ = c.releaseOperation(releasing, holder) // if this fails, the Lease expires
 		lose(nil)
 	}
-	var err error
 	select {
 	case <-acquired:
 		return running, release, nil
@@ -114,7 +107,7 @@ func (c *Cluster) lockOperation(ctx context.Context, holder string, abandoned fu
 		err = context.Cause(ctx)
 	case err = <-permanent:
 		err = fmt.Errorf("locking the control plane: %w", err)
-	case <-time.After(timing.hold + 2*timing.retry):
+	case <-time.After(OperationHold + 2*retryPeriod):
 		err = errors.New("locking the control plane: can't take its Lease: check it with " +
 			"`kubectl -n kube-system get lease kubectl-ha`")
 	}
@@ -280,5 +273,5 @@ func (c *Cluster) ClearOperation(ctx context.Context, abandoned func(holder stri
 }
 
 func expired(lease *coordinationv1.Lease, now time.Time) bool {
-	return lease.Spec.RenewTime == nil || now.Sub(lease.Spec.RenewTime.Time) > operationTiming().hold
+	return lease.Spec.RenewTime == nil || now.Sub(lease.Spec.RenewTime.Time) > OperationHold
 }

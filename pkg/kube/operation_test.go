@@ -34,7 +34,7 @@ func holderOf(t *testing.T, c *Cluster) string {
 
 func leaseHeldBy(holder string, renewed time.Time) *coordinationv1.Lease {
 	at := metav1.NewMicroTime(renewed)
-	seconds := int32(operationTiming().hold / time.Second)
+	seconds := int32(OperationHold / time.Second)
 	return &coordinationv1.Lease{
 		ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: OperationLease},
 		Spec:       coordinationv1.LeaseSpec{HolderIdentity: &holder, AcquireTime: &at, RenewTime: &at, LeaseDurationSeconds: &seconds},
@@ -79,7 +79,7 @@ func TestLockOperationTakesAbandonedLockImmediately(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer release()
-	if got := holderOf(t, c); got != "me" || time.Since(began) > operationTiming().hold/2 {
+	if got := holderOf(t, c); got != "me" || time.Since(began) > OperationHold/2 {
 		t.Errorf("the holder is %q after %s", got, time.Since(began))
 	}
 }
@@ -103,39 +103,40 @@ func TestLockOperationFailsFastIfLeaseCannotBeWritten(t *testing.T) {
 }
 
 func TestLosingTheLeaseEndsTheContext(t *testing.T) {
-	client := fake.NewClientset()
-	var stolen atomic.Bool
-	// A real API refuses an update with an old resourceVersion. The fake one doesn't, so this does.
-	client.PrependReactor("update", "leases", func(action clienttesting.Action) (bool, runtime.Object, error) {
-		lease, ok := action.(clienttesting.UpdateAction).GetObject().(*coordinationv1.Lease)
-		if stolen.Load() && ok && lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity == "me" {
-			return true, nil, apierrors.NewConflict(coordinationv1.Resource("leases"), OperationLease, errors.New("the object was changed"))
+	synctest.Test(t, func(t *testing.T) {
+		client := fake.NewClientset()
+		var stolen atomic.Bool
+		// A real API refuses an update with an old resourceVersion. The fake one doesn't, so this does.
+		client.PrependReactor("update", "leases", func(action clienttesting.Action) (bool, runtime.Object, error) {
+			lease, ok := action.(clienttesting.UpdateAction).GetObject().(*coordinationv1.Lease)
+			if stolen.Load() && ok && lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity == "me" {
+				return true, nil, apierrors.NewConflict(coordinationv1.Resource("leases"), OperationLease, errors.New("the object was changed"))
+			}
+			return false, nil, nil
+		})
+		c := &Cluster{Client: client}
+		locked, release, err := c.LockOperation(t.Context(), "me", neverAbandoned)
+		if err != nil {
+			t.Fatal(err)
 		}
-		return false, nil, nil
+		stolen.Store(true)
+		leases := c.Client.CoordinationV1().Leases("kube-system")
+		if _, err := leases.Update(t.Context(), leaseHeldBy("thief", time.Now()), metav1.UpdateOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case <-locked.Done():
+		case <-time.After(2 * OperationHold):
+			t.Fatal("the context hasn't ended")
+		}
+		if cause := context.Cause(locked); !errors.Is(cause, errLeaseLost) {
+			t.Errorf("the context ended with %v", cause)
+		}
+		release()
+		if got := holderOf(t, c); got != "thief" {
+			t.Errorf("after the release, the holder is %q", got)
+		}
 	})
-	c := &Cluster{Client: client}
-	locked, release, err := c.lockOperation(t.Context(), "me", neverAbandoned,
-		leaseTiming{hold: 3 * time.Second, renew: 2 * time.Second, retry: 200 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
-	stolen.Store(true)
-	leases := c.Client.CoordinationV1().Leases("kube-system")
-	if _, err := leases.Update(t.Context(), leaseHeldBy("thief", time.Now()), metav1.UpdateOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-locked.Done():
-	case <-time.After(time.Minute):
-		t.Fatal("the context hasn't ended")
-	}
-	if cause := context.Cause(locked); !errors.Is(cause, errLeaseLost) {
-		t.Errorf("the context ended with %v", cause)
-	}
-	release()
-	if got := holderOf(t, c); got != "thief" {
-		t.Errorf("after the release, the holder is %q", got)
-	}
 }
 
 func TestReleaseOutlastsAConflict(t *testing.T) {
@@ -184,7 +185,7 @@ func TestTheLeaseOutlastsAnOutage(t *testing.T) {
 
 func TestExpired(t *testing.T) {
 	now := time.Now()
-	for age, want := range map[time.Duration]bool{0: false, operationTiming().hold: false, operationTiming().hold + time.Second: true, -time.Hour: false} {
+	for age, want := range map[time.Duration]bool{0: false, OperationHold: false, OperationHold + time.Second: true, -time.Hour: false} {
 		if got := expired(leaseHeldBy("x", now.Add(-age)), now); got != want {
 			t.Errorf("renewed %s ago: got %v", age, got)
 		}

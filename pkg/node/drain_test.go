@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -172,25 +173,27 @@ func TestDrain(t *testing.T) {
 }
 
 func TestDrainTimesOutIfABudgetForbidsEviction(t *testing.T) {
-	client, _ := cluster(pod("web", "ReplicaSet"))
-	client.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
-		return true, nil, apierrors.NewTooManyRequests("the budget forbids it", 1)
-	})
-	var mu sync.Mutex
-	var observed []string
-	d := &Drainer{Client: client, Name: "cp3", Options: Options{GracePeriod: -1}, Observe: func(text string) {
+	synctest.Test(t, func(t *testing.T) {
+		client, _ := cluster(pod("web", "ReplicaSet"))
+		client.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, apierrors.NewTooManyRequests("the budget forbids it", 1)
+		})
+		var mu sync.Mutex
+		var observed []string
+		d := &Drainer{Client: client, Name: "cp3", Options: Options{GracePeriod: -1}, Observe: func(text string) {
+			mu.Lock()
+			defer mu.Unlock()
+			observed = append(observed, text)
+		}}
+		if err := d.Drain(t.Context(), time.Minute); err == nil || !strings.Contains(err.Error(), "draining cp3: ") {
+			t.Errorf("got %v", err)
+		}
 		mu.Lock()
 		defer mu.Unlock()
-		observed = append(observed, text)
-	}}
-	if err := d.Drain(t.Context(), 50*time.Millisecond); err == nil || !strings.Contains(err.Error(), "draining cp3: ") {
-		t.Errorf("got %v", err)
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	if !strings.Contains(strings.Join(observed, "\n"), "the budget forbids it") {
-		t.Errorf("observed %q", observed)
-	}
+		if !strings.Contains(strings.Join(observed, "\n"), "the budget forbids it") {
+			t.Errorf("observed %q", observed)
+		}
+	})
 }
 
 func TestCordon(t *testing.T) {

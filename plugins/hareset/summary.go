@@ -58,7 +58,7 @@ func (r *reset) warnings() []string {
 func (r *reset) summary(out io.Writer, o *operation.Options, result step.Result) {
 	fmt.Fprintf(out, "%s.\n", result)
 	if result.Changed > 0 {
-		fmt.Fprintf(out, "Removed the cluster %s from %s. Reboot them to clear the pod network's interfaces and rules.\n",
+		fmt.Fprintf(out, "Removed the cluster %s from %s. A reboot clears the pod network's interfaces and rules.\n",
 			r.name, cli.Count(len(r.hosts()), "host"))
 	}
 	if r.backup.path != "" {

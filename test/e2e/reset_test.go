@@ -186,7 +186,7 @@ func TestResetRestoresAdoptedSections(t *testing.T) {
 
 	// The restore that ha-reset suggests takes the sections over again, unless they lead somewhere else.
 	s.sh(idle, "sed -i.ours 's/server cp .*/server cp 192.0.2.1:6443/' "+haproxyConfig)
-	s.says(s.recover(1, "--yes", "--from-backup", firstBackup), "192.0.2.1:6443")
+	s.says(s.recover(3, "--yes", "--from-backup", firstBackup), "192.0.2.1:6443")
 	s.checkUninstalled(guide[0])
 	s.sh(idle, "mv "+haproxyConfig+".ours "+haproxyConfig)
 	s.recover(0, "--yes", "--from-backup", firstBackup)

@@ -30,6 +30,9 @@ type Conn struct {
 	sessions chan struct{}
 	// ending counts the canceled commands that still have to be terminated on the host.
 	ending sync.WaitGroup
+	// closing is set once Close waits for ending, which then must not grow.
+	closing   bool
+	closingMu sync.Mutex
 
 	querying sync.Mutex
 	queries  *queryShell // nil until it's needed
@@ -106,6 +109,9 @@ func (h *Conn) DialContext(ctx context.Context, network, address string) (net.Co
 
 // Close closes the connection. Before that, it waits until canceled commands are terminated on the host.
 func (h *Conn) Close() error {
+	h.closingMu.Lock()
+	h.closing = true
+	h.closingMu.Unlock()
 	h.ending.Wait()
 	h.querying.Lock()
 	defer h.querying.Unlock()

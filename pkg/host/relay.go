@@ -55,6 +55,7 @@ func (h *Conn) relay(ctx context.Context, address string) (net.Conn, error) {
 	})
 	_, err = near.Read(make([]byte, 1))
 	if !stopWaiting() {
+		<-ended // from then on, Close waits until the relay is terminated
 		return nil, context.Cause(ctx)
 	}
 	if err == nil {

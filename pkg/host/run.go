@@ -240,6 +240,11 @@ const endTimeout = 4 * time.Second
 // abandon terminates a canceled command in the background, and Close waits for that. If the command hasn't started yet,
 // it may already be running on the host, so abandon first waits until it has.
 func (h *Conn) abandon(p *process, stderr *stderrTail, cancel onCancel) {
+	h.closingMu.Lock()
+	defer h.closingMu.Unlock()
+	if h.closing {
+		return
+	}
 	h.ending.Go(func() {
 		select {
 		case <-p.started:

@@ -218,8 +218,11 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVe
 // checkRejoin returns what would stop the run halfway, before the other hosts use the restored control plane.
 func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) []error {
 	cp := op.ControlPlane
-	if len(r.replaced) == 0 { // HAProxy may have hand-written sections, for example after ha-reset
-		return op.LoadBalancer.Check(ctx, cp.Addresses(), cp.AllServers)
+	if len(r.replaced) == 0 {
+		if op.LoadBalancer.Configured() { // its servers can still look healthy, and only change after the restore
+			return nil
+		}
+		return op.LoadBalancer.Check(ctx, cp.Addresses(), cp.AllServers) // ha-reset restores hand-written sections
 	}
 	noSpace := machine.Each(ctx, r.replaced, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		return m.K0s.CheckCopy(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -49,6 +50,11 @@ func (h *HAProxyMachine) checkPackage(ctx context.Context, name string) error {
 		err = fmt.Errorf("package %q isn't available: add a repository that has it, or install it manually", name)
 	}
 	return err
+}
+
+// Configured reports whether any HAProxy has the managed block.
+func (lb *LoadBalancer) Configured() bool {
+	return slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.block() != nil })
 }
 
 // CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha-init

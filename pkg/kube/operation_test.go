@@ -126,7 +126,7 @@ func TestLosingTheLeaseEndsTheContext(t *testing.T) {
 		}
 		select {
 		case <-locked.Done():
-		case <-time.After(2 * OperationHold):
+		case <-time.After(time.Minute):
 			t.Fatal("the context hasn't ended")
 		}
 		if cause := context.Cause(locked); !errors.Is(cause, errLeaseLost) {

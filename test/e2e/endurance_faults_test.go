@@ -22,6 +22,7 @@ type fault struct {
 	on         []string // the hosts that can break
 	begin, end action   // without end, the host recovers by itself
 	harmless   bool     // clients and ha-status needn't notice it
+	endsEtcd   bool     // etcd exits, while the host's API server keeps running
 }
 
 type action func(*lab.Host, context.Context) error
@@ -43,7 +44,7 @@ var faults = []fault{
 	{name: "disconnected", on: anyHost, begin: func(h *lab.Host, ctx context.Context) error { return h.Cut(ctx) }, end: (*lab.Host).Heal},
 	{name: "reboot", on: anyHost, begin: (*lab.Host).Reboot},
 	{name: "full disk", on: anyHost, begin: script(fillDisk), end: script(freeDisk), harmless: true},
-	{name: "etcd can't write", on: candidates, begin: limitFileSize("0", "-x 'k0s|etcd'"), end: limitFileSize("unlimited", ".")},
+	{name: "etcd can't write", on: candidates, begin: limitFileSize("0", "-x 'k0s|etcd'"), end: limitFileSize("unlimited", "."), endsEtcd: true},
 	{name: "etcd is disconnected", on: candidates, begin: peerFirewall("-I"), end: peerFirewall("-D")},
 	{name: "wrong clock", on: anyHost, begin: clock(time.Hour), end: clock(0), harmless: true},
 	{name: "HAProxy restarts", on: balancers, begin: script("systemctl restart haproxy")},
@@ -142,6 +143,9 @@ func (r *round) breakHost(f fault, c command) ([]result, []outage) {
 	}
 	ended := time.Now()
 	r.t.Logf("%s %s: the fault has ended", ended.Format(time.TimeOnly), h.Name())
+	if f.endsEtcd {
+		r.backoff = backoffAfter(began, ended)
+	}
 	running.Wait()
 	if stays { // the fault isn't over until k0s has started
 		r.sh(h.Name(), "timeout 90 sh -c 'until ss -Hltn sport 9443 | grep -q .; do sleep 1; done' || true")
@@ -150,6 +154,14 @@ func (r *round) breakHost(f fault, c command) ([]result, []outage) {
 		time.Sleep(time.Until(ended.Add(recoveryTime)))
 	}
 	return []result{run}, f.cost(h.Name(), began, ended)
+}
+
+// backoffAfter returns the time in which requests can hang on an API server whose etcd has returned. /readyz and each resource have their
+// own connection to etcd (k8s.io/apiserver v0.36.3, pkg/storage/storagebackend/factory/etcd3.go). With gRPC's default backoff, each one
+// can wait for as long again as etcd was down.
+func backoffAfter(began, ended time.Time) outage {
+	back := ended.Add(etcdRestartTime)
+	return outage{start: ended, lasts: etcdRestartTime + back.Sub(began)}
 }
 
 // cost returns the outages that the fault may cause.

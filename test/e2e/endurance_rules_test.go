@@ -48,6 +48,8 @@ const (
 	// maxPause is the longest time without a write in which etcd can still have had its quorum. An election takes up to two seconds, and
 	// can be repeated.
 	maxPause = 5 * time.Second
+	// etcdRestartTime is how long k0s needs to bring back an etcd that has exited. It waits five seconds between attempts.
+	etcdRestartTime = 10 * time.Second
 )
 
 // outage is a time in which the API didn't work, or didn't have to.
@@ -55,6 +57,11 @@ type outage struct {
 	start time.Time
 	lasts time.Duration
 	hangs time.Duration // how much longer it lasts for open connections
+}
+
+// overlaps reports whether the outage includes any moment between two times.
+func (o outage) overlaps(from, to time.Time) bool {
+	return from.Before(o.start.Add(o.lasts)) && to.After(o.start)
 }
 
 // observation is what happened in a round.
@@ -73,7 +80,7 @@ func (seen observation) excused(kind apiload.Kind, from, to time.Time) bool {
 		if kind == apiload.KindKept || kind == apiload.KindWatch {
 			o.lasts += o.hangs
 		}
-		return from.Before(o.start.Add(o.lasts)) && to.After(o.start)
+		return o.overlaps(from, to)
 	})
 }
 
@@ -107,10 +114,10 @@ var rules = []struct {
 		return nil
 	}},
 	{"no acknowledged write is lost", func(r *round, _ observation) error { return r.findWrites() }},
-	{"requests only fail because of a fault", func(_ *round, seen observation) error {
+	{"requests only fail because of a fault", func(r *round, seen observation) error {
 		for _, f := range seen.load.Failures {
 			sent := seen.load.Start.Add(f.At)
-			if !seen.excused(f.Kind, sent, sent.Add(f.Took)) {
+			if failed := sent.Add(f.Took); !seen.excused(f.Kind, sent, failed) && !r.backoff.overlaps(sent, failed) {
 				return fmt.Errorf("%s at %s failed after %s: %w", f.Kind, sent.Format(time.StampMilli), f.Took, f.Err)
 			}
 		}

@@ -86,6 +86,7 @@ type round struct {
 	broken  []string // the hosts that it has broken
 	rivals  []result // of the commands that ran beside the operation
 	outages []outage // that repairs by hand have caused
+	backoff outage   // of an API server that reconnects to etcd; it excuses failed requests, but not a lost quorum
 	role    func(names ...string) []member
 	written *ledger
 }

@@ -55,7 +55,8 @@ func (h *Conn) relay(ctx context.Context, address string) (net.Conn, error) {
 	})
 	_, err = near.Read(make([]byte, 1))
 	if !stopWaiting() {
-		<-ended // from then on, Close waits until the relay is terminated
+		// After this, Close waits until the relay is terminated.
+		<-ended //nolint:errcheck // it only repeats that the context is done
 		return nil, context.Cause(ctx)
 	}
 	if err == nil {

@@ -173,7 +173,7 @@ func etcdIncidents() []incident {
 	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
 	const block = "iptables -%s INPUT -p tcp -m multiport --ports 2380 -j DROP"
 	return []incident{
-		{name: "etcd hangs", finding: health.EtcdDown, cause: on("pkill -STOP -x etcd", cp3)},
+		{name: "etcd hangs", finding: health.EtcdDown, cause: func(s *site) { s.freezeEtcd(cp3) }},
 		{name: "etcd's data is damaged", finding: health.EtcdDown, cause: func(s *site) { s.damageEtcd(cp1) }},
 		{name: "etcd's data was deleted", finding: health.DataLost, cause: on(stopNow+"rm -r /var/lib/k0s/etcd", cp2)},
 		{
@@ -219,6 +219,13 @@ func etcdIncidents() []incident {
 			cause: on(fmt.Sprintf(block, "I"), guide...), byHand: on(fmt.Sprintf(block, "D"), guide...),
 		},
 	}
+}
+
+// freezeEtcd stops etcd's process, and waits until the API server has noticed. Until its first check times out, /readyz repeats the
+// last result (k8s.io/apiserver v0.36.3, pkg/storage/storagebackend/factory/etcd3.go), and ha-status only advises trying again.
+func (s *site) freezeEtcd(name string) {
+	s.sh(name, "pkill -STOP -x etcd")
+	s.sh(name, "timeout 60 sh -c 'while k0s kubectl get --raw /readyz; do sleep 1; done'")
 }
 
 func balancerIncidents() []incident {

@@ -54,8 +54,9 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins, desc: plugins import pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/syncer, desc: the syncer imports pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/cmd, desc: cmd imports pkg}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/etcdclient, desc: the syncer would link gRPC}
         no-host:
-          files: ["**/pkg/k0s/**", "**/pkg/etcd/**", "**/pkg/haproxy/**", "**/pkg/kube/**", "**/pkg/node/**"]
+          files: ["**/pkg/k0s/**", "**/pkg/etcd/**", "**/pkg/etcdclient/**", "**/pkg/haproxy/**", "**/pkg/kube/**", "**/pkg/node/**"]
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/host, desc: declare the interface you need}
         lb-helper:
@@ -73,6 +74,7 @@ linters:
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins, desc: the syncer and the plugins only share pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/host, desc: the syncer only connects to ha-lb-helper}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/etcdclient, desc: the syncer never connects to etcd}
         plugins:
           files: ["**/plugins/**"]
           deny:
@@ -96,9 +98,9 @@ linters:
           deny:
             - {pkg: golang.org/x/term, desc: use pkg/report}
         etcd:
-          files: ["!**/pkg/etcd/**", "!**/test/**"]
+          files: ["!**/pkg/etcdclient/**", "!**/pkg/etcd/*_test.go", "!**/test/**"]
           deny:
-            - {pkg: go.etcd.io/etcd, desc: use pkg/etcd}
+            - {pkg: go.etcd.io/etcd, desc: use pkg/etcdclient}
         drain:
           files: ["!**/pkg/node/**"]
           deny:

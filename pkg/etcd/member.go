@@ -1,3 +1,5 @@
+// Package etcd describes the etcd cluster of a k0s control plane, decides which changes are safe, and reads etcd's
+// files. Package etcdclient connects to the members.
 package etcd
 
 import (
@@ -70,6 +72,9 @@ func (m Member) PeerHost() string {
 	return ""
 }
 
+// PeerAt returns the address and port at which k0s's etcd on a host listens for other members.
+func PeerAt(address netip.Addr) string { return netip.AddrPortFrom(address, 2380).String() }
+
 // ByAddress finds the member that has a peer URL with this address.
 func ByAddress(members []Member, address netip.Addr) (Member, bool) {
 	i := slices.IndexFunc(members, func(m Member) bool { return m.HasAddress(address) })
@@ -116,7 +121,8 @@ func CanAdd(members []Member, alarms []string) error {
 	return errors.Join(problems...)
 }
 
-func sortMembers(members []Member) {
+// SortMembers sorts members by name and ID.
+func SortMembers(members []Member) {
 	slices.SortFunc(members, func(a, b Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})

@@ -7,6 +7,10 @@ import (
 	"slices"
 )
 
+// ErrUnsafe means that etcd itself refused a change because it isn't safe. etcd knows more than its members report, for
+// example whether a learner has caught up.
+var ErrUnsafe = errors.New("etcd refused")
+
 // The rules below return an error if a change isn't safe. They look at the cluster as it will be after the change.
 
 // CanRemove returns an error if it isn't safe to remove a member. All other members must be healthy.

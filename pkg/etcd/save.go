@@ -7,7 +7,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/secretfile"
 )
 
-// Snapshotter streams a snapshot. *Client implements it.
+// Snapshotter streams a snapshot. *etcdclient.Client implements it.
 type Snapshotter interface {
 	Snapshot(ctx context.Context, out io.Writer) (Snapshot, error)
 }

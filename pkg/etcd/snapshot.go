@@ -2,7 +2,6 @@ package etcd
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -14,25 +13,6 @@ import (
 type Snapshot struct {
 	Size   int64  // in bytes, including the checksum
 	SHA256 []byte // checksum of the database, from the end of the snapshot
-}
-
-// Snapshot streams a snapshot of the member's database to out, and verifies it. If there's an error, discard what was
-// written to out.
-func (c *Client) Snapshot(ctx context.Context, out io.Writer) (Snapshot, error) {
-	var taken Snapshot
-	err := c.dial.whileAlive(ctx, func(ctx context.Context) error {
-		response, err := c.api.SnapshotWithVersion(ctx)
-		if err != nil {
-			return err
-		}
-		defer response.Snapshot.Close()
-		taken, err = ReadSnapshot(io.TeeReader(response.Snapshot, out))
-		return err
-	})
-	if err != nil {
-		return Snapshot{}, fmt.Errorf("taking a snapshot of etcd: %w: try again", err)
-	}
-	return taken, nil
 }
 
 // ReadSnapshot reads a snapshot and verifies it. A snapshot is the database, followed by its SHA-256 checksum. `etcdutl

@@ -28,7 +28,7 @@ func NewState(views []View) State {
 		}
 	}
 	s.Members = slices.Collect(maps.Values(known))
-	sortMembers(s.Members)
+	SortMembers(s.Members)
 	return s
 }
 

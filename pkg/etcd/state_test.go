@@ -73,15 +73,3 @@ func TestStrength(t *testing.T) {
 		}
 	}
 }
-
-func TestSplitAlarms(t *testing.T) {
-	alarms, others := splitAlarms([]string{
-		"memberID:10276657743932975437 alarm:NOSPACE ", "etcdserver: no leader", "memberID:7 alarm:CORRUPT", "memberID:x alarm:CORRUPT",
-	})
-	if want := []Alarm{{10276657743932975437, NoSpace}, {7, Corrupt}}; !slices.Equal(alarms, want) {
-		t.Errorf("alarms %v", alarms)
-	}
-	if want := []string{"etcdserver: no leader", "memberID:x alarm:CORRUPT"}; !slices.Equal(others, want) {
-		t.Errorf("others %q", others)
-	}
-}

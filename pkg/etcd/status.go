@@ -1,12 +1,8 @@
 package etcd
 
 import (
-	"context"
 	"fmt"
-	"regexp"
-	"strconv"
-
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"time"
 )
 
 // Status is what a member reports about itself.
@@ -41,44 +37,10 @@ const (
 
 func (a Alarm) String() string { return fmt.Sprintf("%s on %x", a.Type, a.Member) }
 
-// Status gets the member's status. It needs no quorum. It uses the open connection, while Status of etcd's own client
-// would open a new one.
-func (c *Client) Status(ctx context.Context) (Status, error) {
-	response, err := etcdserverpb.NewMaintenanceClient(c.api.ActiveConnection()).Status(ctx, &etcdserverpb.StatusRequest{})
-	if err != nil {
-		return Status{}, fmt.Errorf("getting etcd's status: %w", c.cause(err))
-	}
-	status := Status{
-		ID:       response.Header.GetMemberId(),
-		Cluster:  response.Header.GetClusterId(),
-		Leader:   response.Leader,
-		Learner:  response.IsLearner,
-		Version:  response.Version,
-		DBSize:   response.DbSize,
-		DBInUse:  response.DbSizeInUse,
-		DBQuota:  response.DbSizeQuota,
-		Term:     response.RaftTerm,
-		Index:    response.RaftIndex,
-		Applied:  response.RaftAppliedIndex,
-		Revision: response.Header.GetRevision(),
-	}
-	status.Alarms, status.Errors = splitAlarms(response.Errors)
-	return status, nil
-}
-
-var alarmText = regexp.MustCompile(`^memberID:(\d+) alarm:(\w+)\s*$`)
-
-// splitAlarms separates the alarms from the other errors in a status. etcd reports both as text (v3.6.14, api/v3rpc,
-// maintenance.go). A separate request for the alarms would need a quorum.
-func splitAlarms(texts []string) (alarms []Alarm, others []string) {
-	for _, text := range texts {
-		if match := alarmText.FindStringSubmatch(text); match != nil {
-			if id, err := strconv.ParseUint(match[1], 10, 64); err == nil {
-				alarms = append(alarms, Alarm{Member: id, Type: match[2]})
-				continue
-			}
-		}
-		others = append(others, text)
-	}
-	return alarms, others
+// Performance is what a member has measured since it started.
+type Performance struct {
+	Started       time.Time     // on its host's clock
+	Syncs         int64         // how often it has written its log to the disk
+	SyncTime      time.Duration // that the slowest 1% of these took, or longer
+	LeaderChanges int64
 }

@@ -1,13 +1,12 @@
 package etcd
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
-
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 // etcd only serves clients once it has had a quorum since its start (v3.6.14, embed/serve.go). It doesn't start at all
@@ -27,23 +26,23 @@ var errDamaged = errors.New("it's damaged, or has an unknown format")
 // a power failure, the index can lack the entries of the last 100 ms, which are only in the log.
 func StoredView(ctx context.Context, files Files) (View, error) {
 	start, err := files.LogStart(ctx)
-	var ids etcdserverpb.Metadata
+	var ids Status
 	if err == nil {
 		ids, err = parseLogStart(start)
 	}
 	if err != nil {
 		return View{}, fmt.Errorf("reading etcd's log: %w", err)
 	}
-	view := View{Status: Status{ID: ids.NodeID, Cluster: ids.ClusterID}, ReadErr: errors.New("it doesn't respond")}
+	view := View{Status: ids, ReadErr: errors.New("it doesn't respond")}
 	if err := view.readDatabase(ctx, files); err != nil {
 		return View{}, fmt.Errorf("reading etcd's database: %w", err)
 	}
 	return view, nil
 }
 
-// parseLogStart returns the content of the second record. Each record is a length, a protobuf message with two numbers
-// and the content, and padding to 8 bytes (etcd v3.6.14, storage/wal).
-func parseLogStart(data []byte) (ids etcdserverpb.Metadata, err error) {
+// parseLogStart returns the member ID and the cluster ID, which are the content of the second record. Each record is a
+// length, a protobuf message with two numbers and the content, and padding to 8 bytes (etcd v3.6.14, storage/wal).
+func parseLogStart(data []byte) (ids Status, err error) {
 	const lengthSize = 8
 	first := (number(data, 0, 4) + 7) &^ 7
 	second := lengthSize + first
@@ -52,10 +51,23 @@ func parseLogStart(data []byte) (ids etcdserverpb.Metadata, err error) {
 		_, size := binary.Uvarint(part(record, 1, len(record)-1))
 		record = part(record, 1+size, len(record)-1-size)
 	}
-	if ids.Unmarshal(record) != nil || ids.NodeID == 0 || ids.ClusterID == 0 {
+	ids.ID, record = cutField(record, 1)
+	ids.Cluster, _ = cutField(record, 2)
+	if ids.ID == 0 || ids.Cluster == 0 {
 		return ids, errDamaged
 	}
 	return ids, nil
+}
+
+// cutField returns the number in the first field of a protobuf message, and the rest of the message. The number is 0 if
+// the message doesn't start with that field.
+func cutField(message []byte, field byte) (value uint64, rest []byte) {
+	message, found := bytes.CutPrefix(message, []byte{field << 3})
+	value, size := binary.Uvarint(message)
+	if !found || size <= 0 {
+		return 0, nil
+	}
+	return value, message[size:]
 }
 
 func (v *View) readDatabase(ctx context.Context, files Files) error {
@@ -89,7 +101,7 @@ func (v *View) readDatabase(ctx context.Context, files Files) error {
 		v.Status.Learner = v.Status.Learner || stored.Learner && stored.ID == v.Status.ID
 		v.Members = append(v.Members, stored.Member)
 	}
-	sortMembers(v.Members)
+	SortMembers(v.Members)
 	return nil
 }
 

@@ -91,6 +91,8 @@ func TestStoredViewOfDamagedFiles(t *testing.T) {
 	for name, files := range map[string]memoryFiles{
 		"no log":      {nil, db},
 		"short log":   {log[:20], db},
+		"other field": {bytes.Replace(log, []byte{8, 2, 16, 1}, []byte{8, 2, 24, 1}, 1), db},
+		"partial ID":  {bytes.Replace(log, []byte{8, 2, 16, 1}, []byte{8, 2, 16, 0x81}, 1), db},
 		"no database": {log, nil},
 		"truncated":   {log, db[:5000]},
 		"garbage":     {bytes.Repeat([]byte{0xff}, 512), bytes.Repeat([]byte{0xff}, 20000)},

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -26,9 +27,9 @@ func ConnectThrough(connect machine.ConnectFunc) Connectors {
 	return Connectors{
 		Host: connect,
 		Etcd: func(ctx context.Context, m *Controller) (Etcd, error) {
-			client, err := etcd.Connect(ctx, m.Conn, m.Entry.DataDirOrDefault(), host.ErrDisconnected)
+			client, err := etcdclient.Connect(ctx, m.Conn, m.Entry.DataDirOrDefault(), host.ErrDisconnected)
 			if err != nil {
-				return nil, err // a nil *etcd.Client wouldn't be a nil Etcd
+				return nil, err // a nil *etcdclient.Client wouldn't be a nil Etcd
 			}
 			return client, nil
 		},
@@ -42,7 +43,7 @@ func ConnectThrough(connect machine.ConnectFunc) Connectors {
 	}
 }
 
-// Etcd talks to one etcd member: an *etcd.Client, or a fake in tests.
+// Etcd talks to one etcd member: an *etcdclient.Client, or a fake in tests.
 type Etcd interface {
 	Members(ctx context.Context) ([]etcd.Member, error)
 	View(ctx context.Context) (etcd.View, error)

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
@@ -259,7 +260,7 @@ func (cp *ControlPlane) Performance(ctx context.Context) map[string]*etcd.Perfor
 	var mu sync.Mutex
 	measured := map[string]*etcd.Performance{}
 	_ = machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
-		p, err := etcd.ReadPerformance(ctx, m.Conn, m.Entry.DataDirOrDefault())
+		p, err := etcdclient.ReadPerformance(ctx, m.Conn, m.Entry.DataDirOrDefault())
 		mu.Lock()
 		defer mu.Unlock()
 		measured[m.Name()] = p

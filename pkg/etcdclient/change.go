@@ -1,33 +1,30 @@
-package etcd
+package etcdclient
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-)
 
-// ErrUnsafe means that etcd itself refused a change because it isn't safe. etcd knows more than its members report, for
-// example whether a learner has caught up.
-var ErrUnsafe = errors.New("etcd refused")
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+)
 
 func markUnsafe(err error) error {
 	for _, refusal := range []error{rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrMemberNotEnoughStarted,
 		rpctypes.ErrUnhealthy} {
 		if errors.Is(err, refusal) {
-			return fmt.Errorf("%w: %w", ErrUnsafe, err)
+			return fmt.Errorf("%w: %w", etcd.ErrUnsafe, err)
 		}
 	}
 	return err
 }
 
-// Remove removes a member. Call it on a client of another member, and check CanRemove first. If the member no longer
-// exists, that's not an error.
-func (c *Client) Remove(ctx context.Context, member Member) error {
+// Remove removes a member. Call it on a client of another member, and check etcd.CanRemove first. If the member no
+// longer exists, that's not an error.
+func (c *Client) Remove(ctx context.Context, member etcd.Member) error {
 	_, err := c.api.MemberRemove(ctx, member.ID)
 	if err != nil && !errors.Is(err, rpctypes.ErrMemberNotFound) {
 		return fmt.Errorf("removing %s from etcd: %w", member, markUnsafe(err))
@@ -36,19 +33,16 @@ func (c *Client) Remove(ctx context.Context, member Member) error {
 }
 
 // Promote turns a learner into a voter. It works on a client of any member. If the learner hasn't caught up with the
-// leader, etcd refuses with ErrUnsafe. If it's already a voter, that's not an error.
-func (c *Client) Promote(ctx context.Context, member Member) error {
+// leader, etcd refuses with etcd.ErrUnsafe. If it's already a voter, that's not an error.
+func (c *Client) Promote(ctx context.Context, member etcd.Member) error {
 	if _, err := c.api.MemberPromote(ctx, member.ID); err != nil && !errors.Is(err, rpctypes.ErrMemberNotLearner) {
 		return fmt.Errorf("promoting %s to an etcd voter: %w", member, markUnsafe(err))
 	}
 	return nil
 }
 
-// PeerAt returns the address and port at which k0s's etcd on a host listens for other members.
-func PeerAt(address netip.Addr) string { return netip.AddrPortFrom(address, 2380).String() }
-
 // SetPeer changes the address and port at which the other members reach a member. No other member can have the same.
-func (c *Client) SetPeer(ctx context.Context, member Member, peer string) error {
+func (c *Client) SetPeer(ctx context.Context, member etcd.Member, peer string) error {
 	if _, err := c.api.MemberUpdate(ctx, member.ID, []string{"https://" + peer}); err != nil {
 		return fmt.Errorf("changing the peer URL of %s: %w", member, err)
 	}
@@ -57,7 +51,7 @@ func (c *Client) SetPeer(ctx context.Context, member Member, peer string) error 
 
 // MoveLeader transfers the leadership, and returns when the other member is the leader. It only works on a client of
 // the current leader.
-func (c *Client) MoveLeader(ctx context.Context, to Member) error {
+func (c *Client) MoveLeader(ctx context.Context, to etcd.Member) error {
 	if _, err := c.api.MoveLeader(ctx, to.ID); err != nil {
 		return fmt.Errorf("transferring etcd's leadership to %s: %w", to, err)
 	}
@@ -88,7 +82,7 @@ func (c *Client) Defragment(ctx context.Context) error {
 }
 
 // Disarm disarms an alarm. If its cause still exists, etcd raises it again.
-func (c *Client) Disarm(ctx context.Context, alarm Alarm) error {
+func (c *Client) Disarm(ctx context.Context, alarm etcd.Alarm) error {
 	kind := clientv3.AlarmMember{MemberID: alarm.Member,
 		Alarm: etcdserverpb.AlarmType(etcdserverpb.AlarmType_value[alarm.Type])}
 	if _, err := c.api.AlarmDisarm(ctx, &kind); err != nil {

@@ -1,4 +1,4 @@
-package etcd
+package etcdclient
 
 import (
 	"bufio"
@@ -10,21 +10,15 @@ import (
 	"strconv"
 	"strings"
 	"time"
-)
 
-// Performance is what a member has measured since it started.
-type Performance struct {
-	Started       time.Time     // on its host's clock
-	Syncs         int64         // how often it has written its log to the disk
-	SyncTime      time.Duration // that the slowest 1% of these took, or longer
-	LeaderChanges int64
-}
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+)
 
 // maxMetrics limits the size of a member's metrics in bytes. They usually have 200 KB.
 const maxMetrics = 8 << 20
 
 // ReadPerformance reads the metrics of the member on a host. For dataDir, see Connect.
-func ReadPerformance(ctx context.Context, host Conn, dataDir string) (*Performance, error) {
+func ReadPerformance(ctx context.Context, host Conn, dataDir string) (*etcd.Performance, error) {
 	tlsConfig, err := clientTLS(ctx, host, dataDir)
 	if err != nil {
 		return nil, fmt.Errorf("reading etcd's metrics: %w", err)
@@ -43,10 +37,10 @@ func ReadPerformance(ctx context.Context, host Conn, dataDir string) (*Performan
 }
 
 // parsePerformance reads Prometheus's text format. A histogram's buckets are in ascending order there.
-func parsePerformance(metrics io.Reader) (*Performance, error) {
+func parsePerformance(metrics io.Reader) (*etcd.Performance, error) {
 	type bucket struct{ limit, count float64 }
 	var buckets []bucket
-	p := &Performance{}
+	p := &etcd.Performance{}
 	lines := bufio.NewScanner(metrics)
 	for lines.Scan() {
 		name, text, _ := strings.Cut(lines.Text(), " ")

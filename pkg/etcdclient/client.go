@@ -1,6 +1,6 @@
-// Package etcd checks and changes the etcd cluster of a k0s control plane. It connects to each member through its own
-// SSH tunnel.
-package etcd
+// Package etcdclient checks and changes the etcd cluster of a k0s control plane. It connects to each member through its
+// own SSH tunnel. It's separate from package etcd, so that the syncer doesn't link gRPC.
+package etcdclient
 
 import (
 	"cmp"
@@ -21,6 +21,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
 
 // clientURL is the client URL that every member of a k0s cluster advertises. It only works on the member's own host
@@ -155,28 +157,28 @@ func (c *Client) cause(err error) error {
 }
 
 // Members lists all members, sorted by name and ID. It's a linearizable read, so it fails without a quorum.
-func (c *Client) Members(ctx context.Context) ([]Member, error) {
+func (c *Client) Members(ctx context.Context) ([]etcd.Member, error) {
 	return c.list(ctx)
 }
 
-func (c *Client) list(ctx context.Context, options ...clientv3.OpOption) ([]Member, error) {
+func (c *Client) list(ctx context.Context, options ...clientv3.OpOption) ([]etcd.Member, error) {
 	response, err := c.api.MemberList(ctx, options...)
 	if err != nil {
 		return nil, fmt.Errorf("listing etcd members: %w", err)
 	}
-	members := make([]Member, 0, len(response.Members))
+	members := make([]etcd.Member, 0, len(response.Members))
 	for _, m := range response.Members {
-		members = append(members, Member{
+		members = append(members, etcd.Member{
 			ID: m.ID, Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner,
 		})
 	}
-	sortMembers(members)
+	etcd.SortMembers(members)
 	return members, nil
 }
 
 // RemoveIdle removes a learner or a member that never started. That's always safe, because no quorum depends on it. If
 // the member no longer exists, that's not an error.
-func (c *Client) RemoveIdle(ctx context.Context, member Member) error {
+func (c *Client) RemoveIdle(ctx context.Context, member etcd.Member) error {
 	if !member.Idle() {
 		return fmt.Errorf("removing %s from etcd: it's a voter", member)
 	}

@@ -1,4 +1,4 @@
-package etcd
+package etcdclient
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"k8s.io/client-go/util/cert"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
 
 var errLost = errors.New("connection lost")
@@ -37,7 +39,7 @@ func TestRequestsEndIfTheHostIsLost(t *testing.T) {
 	defer c.Close()
 	_, listing := c.Members(ctx)
 	_, saving := c.Snapshot(ctx, io.Discard)
-	for _, err := range []error{listing, saving, c.MoveLeader(ctx, Member{})} {
+	for _, err := range []error{listing, saving, c.MoveLeader(ctx, etcd.Member{})} {
 		if !errors.Is(err, errLost) || ctx.Err() != nil {
 			t.Errorf("got %v", err)
 		}

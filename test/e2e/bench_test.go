@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,6 +42,7 @@ type bench struct {
 	balancers []string
 	eyes      []*eye
 	folder    string // credentials of the syncer's ServiceAccount
+	program   string // a copy of the syncer
 }
 
 // newBench creates a lab with this many load balancers.
@@ -63,7 +65,12 @@ func newBench(t *testing.T, balancers int) *bench {
 	b.mustInit()
 	b.syncerKey()
 	b.folder = b.serviceAccount()
-	var err error
+	// A container runtime unpacks the executable with plain writes. If the linker wrote it, Linux can cache and map it in larger
+	// pieces, and the same process counts 10 MiB more resident memory.
+	executable, err := os.ReadFile(haSyncer)
+	b.must(err)
+	b.program = b.path("ha-syncer")
+	b.must(os.WriteFile(b.program, executable, 0o700))
 	b.config, err = clientcmd.BuildConfigFromFlags("", b.path("kubeconfig"))
 	b.must(err)
 	unlimited := rest.CopyConfig(b.config)
@@ -85,7 +92,7 @@ const benchResync = 10 * time.Second
 // startSyncer runs the syncer for the first n load balancers, and waits until they're in sync.
 func (b *bench) startSyncer(n int) *process {
 	b.t.Helper()
-	p := b.site.startSyncer(b.folder, "bench", "--resync="+benchResync.String(), b.balancersFlag(n), b.apiServersFlag())
+	p := b.startProgram(b.program, b.folder, "bench", "--resync="+benchResync.String(), b.balancersFlag(n), b.apiServersFlag())
 	b.awaitSynced(p, n, nil)
 	return p
 }

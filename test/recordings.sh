@@ -4,6 +4,8 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 go build -o bin/labctl ./test/lab/labctl
 go build -o bin/recordings ./test/recordings
+go build -o bin/tools/ ./test/krew/kubectl # not in bin/, which users put on their PATH
+PATH=$PWD/bin:$PWD/bin/tools:$PATH
 labctl() { bin/labctl --name recordings "$@"; }
 folder=bin/recorded
 record() { # record NAME [FLAGS] COMMAND...
@@ -16,8 +18,8 @@ trap 'labctl down' EXIT
 labctl up guide
 test/cluster-file.sh recordings "$k0s" | sed 's/name: recordings/name: prod/' >"$folder/cluster.yaml"
 
-record ha-init 'kubectl ha-init -f cluster.yaml'
+record ha-init 'kubectl ha init -f cluster.yaml'
 (sleep 5 && labctl freeze k0s-de-fra-1 && sleep 10 && labctl thaw k0s-de-fra-1) &
-record etcd-members -interrupt 26s 'kubectl etcd-members -f cluster.yaml --request-timeout 2s --watch'
+record etcd-members -interrupt 26s 'kubectl ha etcd-members -f cluster.yaml --request-timeout 2s --watch'
 wait
-record ha-eject 'kubectl ha-eject k0s-de-fra-1 -f cluster.yaml --yes' 'kubectl etcd-members -f cluster.yaml'
+record ha-eject 'kubectl ha eject k0s-de-fra-1 -f cluster.yaml --yes' 'kubectl ha etcd-members -f cluster.yaml'

@@ -139,7 +139,7 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 0 load balancers have the virtual address of the API, instead of one
-              description: 'To see what is wrong, run: kubectl ha-status -f FILE'
+              description: 'To see what is wrong, run: kubectl ha status -f FILE'
 
   - name: after ten minutes, the certificates have 30 days left, except the one of cp2
     interval: 30s
@@ -162,7 +162,7 @@ tests:
           - exp_labels: {controller: 'cp1', severity: warning}
             exp_annotations:
               summary: The API server certificate of cp1 expires in less than 30 days
-              description: 'To renew it, run: kubectl ha-update -f FILE --restart'
+              description: 'To renew it, run: kubectl ha update -f FILE --restart'
       - eval_time: 26m
         alertname: CACertificateExpiring
         exp_alerts:
@@ -176,7 +176,7 @@ tests:
           - exp_labels: {load_balancer: '10.10.4.10:22', severity: warning}
             exp_annotations:
               summary: The health check certificate of HAProxy on 10.10.4.10:22 expires in less than 30 days
-              description: 'To renew it, run: kubectl ha-init -f FILE'
+              description: 'To renew it, run: kubectl ha init -f FILE'
 
   - name: an etcd member grows to 85% of the quota after ten minutes, and the user raises the quota after thirty
     interval: 30s
@@ -193,6 +193,6 @@ tests:
             exp_annotations:
               summary: etcd has reached 85% of its quota
               description: >-
-                To see what to do, run: kubectl ha-status -f FILE.
-                If you have already raised the quota, run: kubectl ha-init -f FILE
+                To see what to do, run: kubectl ha status -f FILE.
+                If you have already raised the quota, run: kubectl ha init -f FILE
       - {eval_time: 31m, alertname: EtcdAlmostFull}

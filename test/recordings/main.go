@@ -1,6 +1,6 @@
 // Command recordings runs commands on a terminal, and saves what it shows as an animated SVG:
 //
-//	recordings -o FILE.svg [-dir FOLDER] [-interrupt AFTER] 'kubectl ha-init -f cluster.yaml' ...
+//	recordings -o FILE.svg [-dir FOLDER] [-interrupt AFTER] 'kubectl ha init -f cluster.yaml' ...
 //
 // The commands have to be plugins of this project. They're run from bin/.
 package main
@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -60,12 +59,8 @@ func record(out, dir string, interrupt time.Duration, commands []string) error {
 
 func run(pty *terminal.PTY, dir, line string, interrupt time.Duration) error {
 	words := strings.Fields(line)
-	if len(words) < 2 || words[0] != "kubectl" {
-		return errors.New("want kubectl and a plugin")
-	}
-	program, err := filepath.Abs("bin/kubectl-" + strings.ReplaceAll(words[1], "-", "_"))
-	if err != nil {
-		return err
+	if len(words) == 0 {
+		return errors.New("a command is empty")
 	}
 	ctx := context.Background()
 	if interrupt > 0 {
@@ -73,11 +68,11 @@ func run(pty *terminal.PTY, dir, line string, interrupt time.Duration) error {
 		ctx, cancel = context.WithTimeout(ctx, interrupt)
 		defer cancel()
 	}
-	command := exec.CommandContext(ctx, program, words[2:]...)
+	command := exec.CommandContext(ctx, words[0], words[1:]...)
 	command.Cancel = func() error { return command.Process.Signal(os.Interrupt) }
 	command.Dir = dir
 	command.Env = append(os.Environ(), "TERM=xterm-256color", "LC_ALL=C.UTF-8", "NO_COLOR=")
-	err = pty.Run(command)
+	err := pty.Run(command)
 	if interrupt > 0 && command.ProcessState != nil && command.ProcessState.Success() {
 		return nil // the interrupted command exited successfully
 	}

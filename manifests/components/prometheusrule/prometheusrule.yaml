@@ -33,7 +33,7 @@ spec:
           labels: {severity: critical}
           annotations:
             summary: '{{ $value }} load balancers have the virtual address of the API, instead of one'
-            description: 'To see what is wrong, run: kubectl ha-status -f FILE'
+            description: 'To see what is wrong, run: kubectl ha status -f FILE'
         - alert: BackupOverdue
           expr: time() > max by (controller) (ha_syncer_backup_overdue_timestamp_seconds)
           for: 15m
@@ -47,7 +47,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: 'The API server certificate of {{ $labels.controller }} expires in less than 30 days'
-            description: 'To renew it, run: kubectl ha-update -f FILE --restart'
+            description: 'To renew it, run: kubectl ha update -f FILE --restart'
         - alert: CACertificateExpiring
           expr: min(ha_syncer_ca_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
           for: 15m
@@ -61,7 +61,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: 'The health check certificate of HAProxy on {{ $labels.load_balancer }} expires in less than 30 days'
-            description: 'To renew it, run: kubectl ha-init -f FILE'
+            description: 'To renew it, run: kubectl ha init -f FILE'
         - alert: EtcdAlmostFull
           expr: max(ha_syncer_etcd_database_size_bytes) / max(ha_syncer_etcd_quota_bytes) >= 0.8
           for: 10m
@@ -69,8 +69,8 @@ spec:
           annotations:
             summary: 'etcd has reached {{ $value | humanizePercentage }} of its quota'
             description: >-
-              To see what to do, run: kubectl ha-status -f FILE.
-              If you have already raised the quota, run: kubectl ha-init -f FILE
+              To see what to do, run: kubectl ha status -f FILE.
+              If you have already raised the quota, run: kubectl ha init -f FILE
         - alert: LoadBalancerWithoutSyncer
           expr: absent(ha_syncer_leader == 1)
           for: 5m

@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -65,12 +66,8 @@ func newBench(t *testing.T, balancers int) *bench {
 	b.mustInit()
 	b.syncerKey()
 	b.folder = b.serviceAccount()
-	// A container runtime unpacks the executable with plain writes. If the linker wrote it, Linux can cache and map it in larger
-	// pieces, and the same process counts 10 MiB more resident memory.
-	executable, err := os.ReadFile(haSyncer)
-	b.must(err)
-	b.program = b.path("ha-syncer")
-	b.must(os.WriteFile(b.program, executable, 0o700))
+	b.program = b.unpack(haSyncer)
+	var err error
 	b.config, err = clientcmd.BuildConfigFromFlags("", b.path("kubeconfig"))
 	b.must(err)
 	unlimited := rest.CopyConfig(b.config)
@@ -84,6 +81,22 @@ func newBench(t *testing.T, balancers int) *bench {
 		b.eyes = append(b.eyes, &eye{host: b.connect(connector, b.ssh("root", name))})
 	}
 	return b
+}
+
+// unpack copies a program in pieces of 32 KiB, like containerd does when it unpacks an image. Linux can cache a file that was
+// written at once in pages of 2 MiB. Then almost all of it counts as resident memory, even the parts that never run.
+func (b *bench) unpack(program string) (copied string) {
+	b.t.Helper()
+	content, err := os.ReadFile(program)
+	b.must(err)
+	file, err := os.OpenFile(b.path(filepath.Base(program)), os.O_CREATE|os.O_WRONLY, 0o700)
+	b.must(err)
+	for piece := range slices.Chunk(content, 32<<10) {
+		_, err := file.Write(piece)
+		b.must(err)
+	}
+	b.must(file.Close())
+	return file.Name()
 }
 
 // benchResync is the interval at which the syncer checks HAProxy, even if nothing has changed.

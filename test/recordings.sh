@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 go build -o bin/labctl ./test/lab/labctl
 go build -o bin/recordings ./test/recordings
-go build -o bin/tools/ ./test/krew/kubectl # not in bin/, which users put on their PATH
+go build -C test/krew/kubectl -o "$PWD/bin/tools/kubectl" # not in bin/, which users put on their PATH
 PATH=$PWD/bin:$PWD/bin/tools:$PATH
 labctl() { bin/labctl --name recordings "$@"; }
 folder=bin/recorded

@@ -2,7 +2,7 @@
 //
 //	recordings -o FILE.svg [-dir FOLDER] [-interrupt AFTER] 'kubectl ha init -f cluster.yaml' ...
 //
-// The commands have to be plugins of this project. They're run from bin/.
+// The commands run without a shell.
 package main
 
 import (

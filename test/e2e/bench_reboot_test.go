@@ -22,17 +22,17 @@ import (
 )
 
 // webService runs three pods that accept connections, and that a PodDisruptionBudget protects. They use their hosts' socat,
-// because the lab has no image with a server.
+// because the lab has no image with a server. With containerd 1.7, only root can listen on ports below 1024.
 const webService = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {replicas: 3, selector: {matchLabels: {app: web}}, template: {
   metadata: {labels: {app: web}},
   spec: {
     volumes: [{name: usr, hostPath: {path: /usr}}, {name: lib, hostPath: {path: /usr/lib}}, {name: lib64, hostPath: {path: /usr/lib64}}],
     containers: [{
-      name: web, image: IMAGE, command: [/usr/bin/socat, "TCP-LISTEN:80,fork", PIPE],
-      readinessProbe: {tcpSocket: {port: 80}, periodSeconds: 2}, lifecycle: {preStop: {sleep: {seconds: 3}}},
+      name: web, image: IMAGE, command: [/usr/bin/socat, "TCP-LISTEN:8080,fork", PIPE],
+      readinessProbe: {tcpSocket: {port: 8080}, periodSeconds: 2}, lifecycle: {preStop: {sleep: {seconds: 3}}},
       volumeMounts: [{name: usr, mountPath: /usr}, {name: lib, mountPath: /lib}, {name: lib64, mountPath: /lib64}]}]}}}}
 ---
-{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80}]}}
+{apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 8080}]}}
 ---
 {apiVersion: policy/v1, kind: PodDisruptionBudget, metadata: {name: web}, spec: {minAvailable: 2, selector: {matchLabels: {app: web}}}}`
 
@@ -58,7 +58,7 @@ func (s *site) serveWeb(node string) (probe func(context.Context) error) {
 		if len(ready) < 2 {
 			return fmt.Errorf("the Service only has the endpoints %q", ready)
 		}
-		_, err = s.host(loadBalancer).Exec(ctx, "for a in "+strings.Join(ready, " ")+"; do exec 3<>/dev/tcp/$a/80 || exit; done", nil)
+		_, err = s.host(loadBalancer).Exec(ctx, "for a in "+strings.Join(ready, " ")+"; do exec 3<>/dev/tcp/$a/8080 || exit; done", nil)
 		return err
 	}
 }

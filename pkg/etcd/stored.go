@@ -44,25 +44,25 @@ func StoredView(ctx context.Context, files Files) (View, error) {
 // length, a protobuf message with two numbers and the content, and padding to 8 bytes (etcd v3.6.14, storage/wal).
 func parseLogStart(data []byte) (ids Status, err error) {
 	const lengthSize = 8
+	const number1, number2, bytes3 = 1 << 3, 2 << 3, 3<<3 | 2 // protobuf's tags: a field's position and type
 	first := (number(data, 0, 4) + 7) &^ 7
 	second := lengthSize + first
 	record := part(data, second+lengthSize, number(data, second, 4))
-	for range 3 { // the type, the checksum and the length of the content, each after its field's tag
-		_, size := binary.Uvarint(part(record, 1, len(record)-1))
-		record = part(record, 1+size, len(record)-1-size)
+	for _, tag := range []byte{number1, number2, bytes3} { // the type, the checksum and the length of the content
+		_, record = cutField(record, tag)
 	}
-	ids.ID, record = cutField(record, 1)
-	ids.Cluster, _ = cutField(record, 2)
+	ids.ID, record = cutField(record, number1)
+	ids.Cluster, _ = cutField(record, number2)
 	if ids.ID == 0 || ids.Cluster == 0 {
 		return ids, errDamaged
 	}
 	return ids, nil
 }
 
-// cutField returns the number in the first field of a protobuf message, and the rest of the message. The number is 0 if
-// the message doesn't start with that field.
-func cutField(message []byte, field byte) (value uint64, rest []byte) {
-	message, found := bytes.CutPrefix(message, []byte{field << 3})
+// cutField returns the number after the first tag of a protobuf message, and the rest of the message. The number is 0
+// if the message doesn't start with that tag.
+func cutField(message []byte, tag byte) (value uint64, rest []byte) {
+	message, found := bytes.CutPrefix(message, []byte{tag})
 	value, size := binary.Uvarint(message)
 	if !found || size <= 0 {
 		return 0, nil

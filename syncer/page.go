@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"html/template"
+	"io"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -99,9 +100,7 @@ func (p *page) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; "+
 		"form-action 'none'")
 	w.Header().Set("Cache-Control", "no-store")
-	// Messages name the separate plugins, but most users only have the one with all commands.
-	commands := strings.NewReplacer("kubectl ha-", "kubectl ha ")
-	_, _ = commands.WriteString(w, b.String()) // the client may have disconnected
+	_, _ = io.WriteString(w, respell(b.String())) // the client may have disconnected
 }
 
 // pageView has the data for the template.

@@ -140,10 +140,11 @@ func (t *reporter) announce(lb LoadBalancer, controllers []Controller, before, s
 	if o.result != success && o.result != postponed {
 		level = slog.LevelWarn
 	}
+	message := respell(status.Message)
 	t.log.Log(context.Background(), level, "load balancer status changed",
-		"loadBalancer", lb.Address, "result", status.Result, "message", status.Message)
+		"loadBalancer", lb.Address, "result", status.Result, "message", message)
 	if (status.Result != before.Result || status.Message != before.Message) && o.err != nil && o.result != postponed {
-		t.events.Event(t.about(), corev1.EventTypeWarning, reasonOf(o.result), lb.Address+": "+status.Message)
+		t.events.Event(t.about(), corev1.EventTypeWarning, reasonOf(o.result), lb.Address+": "+message)
 	}
 	if o.report == nil {
 		return
@@ -164,6 +165,11 @@ func (t *reporter) announce(lb LoadBalancer, controllers []Controller, before, s
 		}
 	}
 }
+
+// respell translates the commands in a text that people read without our plugins: logs, Events and the page. Messages
+// name the separate plugins, but most users only have the one with all commands. The Status stays as it is, because
+// the plugins translate it for each user.
+func respell(text string) string { return strings.ReplaceAll(text, "kubectl ha-", "kubectl ha ") }
 
 func reasonOf(r result) string {
 	switch r {

@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -35,4 +36,26 @@ func TestStatusFollowsLeaderAndLoadBalancers(t *testing.T) {
 	b.reset()
 	a.publish(t.Context(), lb, nil, outcome{result: success})
 	expect("success")
+}
+
+func TestLogsAndEventsNameThePluginWithAllCommands(t *testing.T) {
+	lb := LoadBalancer{User: "root", Address: "10.10.4.10:22"}
+	api := fake.NewClientset(&corev1.ConfigMap{
+		ObjectMeta: metav1.ObjectMeta{Namespace: "kubectl-ha", Name: StatusConfigMap},
+	}).CoreV1().ConfigMaps("kubectl-ha")
+	var log strings.Builder
+	events := record.NewFakeRecorder(1)
+	r := newReporter(api, events, Options{LoadBalancers: []LoadBalancer{lb}, Namespace: "kubectl-ha", Log: slog.New(slog.NewTextHandler(&log, nil))})
+	r.publish(t.Context(), lb, nil, outcome{result: failed, err: errors.New("run kubectl ha-init")})
+	close(events.Events)
+
+	for _, text := range []string{log.String(), <-events.Events} {
+		if !strings.Contains(text, "run kubectl ha init") {
+			t.Errorf("got %q; want kubectl ha init", text)
+		}
+	}
+	written, err := api.Get(t.Context(), StatusConfigMap, metav1.GetOptions{})
+	if err != nil || !strings.Contains(written.Data[lb.key()], "run kubectl ha-init") {
+		t.Errorf("got the status %v, %v; want kubectl ha-init, which the plugins translate", written.Data, err)
+	}
 }

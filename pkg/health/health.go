@@ -95,4 +95,10 @@ func ago(d time.Duration) string {
 
 func gigabytes(n int64) string { return fmt.Sprintf("%.1f GB", float64(n)/1e9) }
 
-func megabytes(n int64) string { return fmt.Sprintf("%d MB", n/1e6) }
+// megabytes formats the size of etcd's database. In a new cluster, that's less than 1 MB.
+func megabytes(n int64) string {
+	if 0 < n && n < 1e6 {
+		return "under 1 MB"
+	}
+	return fmt.Sprintf("%d MB", n/1e6)
+}

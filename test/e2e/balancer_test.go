@@ -189,6 +189,9 @@ func (s *site) awaitServers(names ...string) {
 	s.eventually(fmt.Sprintf("%q are up", names), func(context.Context) error {
 		var up []string
 		for name, fields := range s.stats(loadBalancer, "kubeAPI_backend") {
+			if strings.HasPrefix(fields["status"], "UP ") { // "UP 2/3" has failed a check, but still gets traffic
+				return fmt.Errorf("%s is %s", name, fields["status"])
+			}
 			if fields["status"] == "UP" {
 				up = append(up, name)
 			}

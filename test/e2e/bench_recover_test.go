@@ -76,6 +76,7 @@ func TestBenchRecoverInPlace(t *testing.T) {
 		_, err := client.Put(t.Context(), fmt.Sprint("/ballast/", i), string(value))
 		s.must(err)
 	}
+	shrink(t)
 	for _, r := range []result{
 		s.backup(0, "--output-file", "large.tar.gz"), s.backup(0, "verify", "large.tar.gz"), s.restoreFromPipe("large.tar.gz"),
 	} {

@@ -98,12 +98,18 @@ func TestBenchUpdateWorkers(t *testing.T) {
 			k0sExecutable, listener.Addr().(*net.TCPAddr).Port, s.KeyPath(), bytes.TrimSpace(ssh.MarshalAuthorizedKey(signer.PublicKey())))
 	}
 	s.editFile("  k0s:\n", entries.String()+"  k0s:\n")
-	// Linux counts the peak memory of this process, which includes earlier tests, for the programs that it starts.
-	debug.FreeOSMemory()
-	resetPeak(t)
+	shrink(t)
 	result := s.update(0, "--dry-run")
 	s.says(result, fmt.Sprintf("and %d more", workers-9))
 	t.Logf("a dry run with %d workers took %s and %d MB", workers, result.took.Round(100*time.Millisecond), result.maxRSS/1e6)
+}
+
+// shrink frees this process's unused memory, and resets its peak. Linux counts that peak, which includes earlier tests, for
+// the programs that this process starts.
+func shrink(t *testing.T) {
+	t.Helper()
+	debug.FreeOSMemory()
+	resetPeak(t)
 }
 
 // replay runs each command once on a real host, and then repeats its output.

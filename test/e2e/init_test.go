@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -164,19 +165,26 @@ func (s *site) checkControlPlane(n int) {
 	}
 }
 
-// checkNodes checks that exactly these Nodes are ready.
+// checkNodes checks that exactly these Nodes are ready. It only waits for those whose kubelet seems to have stopped.
+//
+// k0s v1.36 can create the Lease of a new Node without a renewTime (pkg/autopilot/controller/signal/k0s/init.go). If
+// kube-controller-manager sees that, it ignores the renewals, and marks the Node as unknown once, 50 s later.
 func (s *site) checkNodes(names ...string) {
 	s.t.Helper()
-	nodes, err := s.api().Nodes(s.t.Context())
-	if err != nil {
-		s.t.Fatal(err)
-	}
 	var got []string
-	for _, n := range nodes {
-		if n.Ready {
-			got = append(got, n.Name)
+	s.eventually("the kubelets report", func(ctx context.Context) error {
+		nodes, err := s.api().Nodes(ctx)
+		s.must(err)
+		got = nil
+		for _, n := range nodes {
+			if n.Ready {
+				got = append(got, n.Name)
+			} else if slices.Contains(names, n.Name) && strings.Contains(n.Problem, "stopped posting node status") {
+				return fmt.Errorf("%s: %s", n.Name, n.Problem)
+			}
 		}
-	}
+		return nil
+	})
 	if !sameSet(got, names) {
 		s.t.Errorf("ready Nodes: got %q, want %q", got, names)
 	}

@@ -25,6 +25,9 @@ const (
 	// StatePath is a file that contains 0 while HAProxy is running, and 1 otherwise. keepalived reacts immediately if
 	// it changes.
 	StatePath = "/run/kubectl-ha-haproxy"
+	// LeaveCommand is what users run on a host, so that it no longer takes the virtual address. Their own instances keep
+	// running. The file stays, because keepalived's own configuration includes it.
+	LeaveCommand = "truncate -s 0 " + IncludedPath + " && systemctl try-reload-or-restart keepalived"
 )
 
 // Router is a load balancer that takes part in VRRP.

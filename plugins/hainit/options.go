@@ -118,6 +118,7 @@ func check(ctx context.Context, op *operation.Operation,
 			}
 			return found
 		},
+		func() []error { return op.CheckUnlistedBalancers(ctx) },
 		func() []error { return op.CheckRoutes(ctx) },
 		func() []error { return lb.CheckPorts(ctx, op.Hosts(), false) },
 		func() []error { return k.check(cp) },

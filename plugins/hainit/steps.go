@@ -23,7 +23,6 @@ func steps(op *operation.Operation, release *machine.Release, syncer *syncerinst
 		syncerinstall.InstallHelper("Install the syncer helper", syncer),
 		controlplane.Start("Start the first controller", cp),
 		lb.Add("configure-load-balancer", "Configure the load balancer", cp.ReservedServers, nil),
-		loadbalancer.Retire("Stop keepalived on removed load balancers", op.FormerBalancers),
 		loadbalancer.AssignAddress("Assign the virtual address", lb),
 		controlplane.AwaitAPI("Wait for the first controller", cp),
 		addExternalAddress("Add externalAddress to running controllers", cp, lb, hosts),

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
@@ -166,8 +167,10 @@ func TestAddressFaults(t *testing.T) {
 	// A third load balancer replaces the first one.
 	file.balancers = []string{secondBalancer, third}
 	s.write(file)
+	s.says(s.haInit(), "can still take the address", keepalived.LeaveCommand)
+	s.sh(loadBalancer, keepalived.LeaveCommand)
 	s.mustInit()
-	if left := s.sh(loadBalancer, "ls /etc/kubectl-ha/keepalived.conf 2>/dev/null; ip -o addr show to "+s.virtualAddress()+"; systemctl is-active haproxy"); left != "active" {
+	if left := s.sh(loadBalancer, "cat /etc/kubectl-ha/keepalived.conf; ip -o addr show to "+s.virtualAddress()+"; systemctl is-active haproxy"); left != "active" {
 		t.Errorf("the former load balancer must only run HAProxy, but has %s", left)
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")

@@ -21,7 +21,7 @@ func TestKilledAtAnyStepAndRunAgainCompletes(t *testing.T) {
 	s.write(file)
 	r := s.killedEverywhere(haInit, []string{
 		"hooks-before", "prepare", "allow-haproxy", "add-external-address",
-		"repair-kubernetes-default", "clear-tokens", "repoint-workers", "retire-load-balancers",
+		"repair-kubernetes-default", "clear-tokens", "repoint-workers",
 		"await-api", "await-workers", // the hosts become ready while earlier steps are interrupted
 	})
 	if r.code != 0 {

@@ -162,7 +162,7 @@ func TestRestoreFaults(t *testing.T) {
 // restoreIdle are the steps of a restore that have nothing to do on one controller, or that finish while the next run starts.
 var restoreIdle = []string{
 	"prepare", "hooks-before", "hooks-after", "await-api", "stage-k0s", "save-backup", "stop-all", "keep-data", "change-version",
-	"restore-files", "allow-haproxy", "install-syncer-helper", "retire-load-balancers", "assign-address",
+	"restore-files", "allow-haproxy", "install-syncer-helper", "assign-address",
 	"add-external-address", "repair-kubernetes-default", "join", "add-to-load-balancer", "set-keepalive", "join-workers",
 	"clear-tokens", "repoint-workers", "write-kubeconfig", "install-syncer", "await-workers",
 }

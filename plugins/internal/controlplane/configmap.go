@@ -49,6 +49,21 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 	}
 }
 
+// SavedFile returns the cluster file in the ConfigMap kubectl-ha. It's nil if the control plane isn't running, or has no
+// valid one. SaveHosts replaces an invalid one.
+func (cp *ControlPlane) SavedFile(ctx context.Context) (*config.File, error) {
+	k, err := cp.API(ctx)
+	if errors.Is(err, ErrNotRunning) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	text, err := k.Note(ctx)
+	saved, _ := config.ParseConfigMap(ConfigMap, []byte(text)) // an empty text is invalid
+	return saved, err
+}
+
 // compareConfigMap returns the ConfigMap's content, and what it should be.
 func (cp *ControlPlane) compareConfigMap(ctx context.Context, leaving []etcd.Member) (
 	k *kube.Cluster, before, now kube.Note, err error,

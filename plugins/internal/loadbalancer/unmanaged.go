@@ -2,7 +2,6 @@ package loadbalancer
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -62,21 +61,9 @@ func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error 
 	if cp.File.LoadBalancer.Line > 0 {
 		return nil
 	}
-	k, err := cp.API(ctx)
-	if errors.Is(err, controlplane.ErrNotRunning) {
-		return nil
-	}
-	var text string
-	if err == nil {
-		text, err = k.Note(ctx)
-	}
-	if err != nil {
-		return []error{err}
-	}
-	before, err := config.ParseConfigMap("", []byte(text))
-	// An invalid one is replaced later.
-	if err != nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 {
-		return nil
+	before, err := cp.SavedFile(ctx)
+	if before == nil || before.LoadBalancer == nil || len(before.LoadBalancer.Hosts) == 0 {
+		return machine.Problems(err)
 	}
 	flags := ""
 	for _, h := range before.LoadBalancer.Hosts {

@@ -40,10 +40,9 @@ type Operation struct {
 	started   time.Time
 	began     time.Time // when it began to observe the hosts; later than started after Reconnect
 	connect   controlplane.Connectors
-	unlock    func()                     // nil unless Run holds the locks
-	lose      context.CancelCauseFunc    // ends Run
-	remaining []string                   // what the user has to do after the run
-	former    *loadbalancer.LoadBalancer // see FormerBalancers; nil until then
+	unlock    func()                  // nil unless Run holds the locks
+	lose      context.CancelCauseFunc // ends Run
+	remaining []string                // what the user has to do after the run
 }
 
 // Connect connects to all hosts in o.Cluster, and observes the control plane until it has settled. It changes nothing.
@@ -369,9 +368,6 @@ func (op *Operation) Close() {
 func (op *Operation) disconnect() {
 	op.ControlPlane.Close()
 	op.LoadBalancer.Close()
-	if op.former != nil {
-		op.former.Close()
-	}
 	machine.Close(op.Workers...)
 }
 

@@ -1,0 +1,22 @@
+package operation
+
+import (
+	"context"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// CheckUnlistedBalancers returns an error for each load balancer that can still take the virtual address, although only
+// the ConfigMap kubectl-ha lists it. If the ConfigMap is for another address, no host is contacted: a restored copy has
+// the ConfigMap of its original.
+func (op *Operation) CheckUnlistedBalancers(ctx context.Context) []error {
+	lb := op.LoadBalancer
+	saved, err := op.ControlPlane.SavedFile(ctx)
+	if saved == nil || saved.LoadBalancer == nil || !config.SameAddress(saved.LoadBalancer.Address, lb.Config.Address) {
+		return machine.Problems(err)
+	}
+	hosts := saved.LoadBalancer.Hosts
+	op.Options.Cluster.Cluster.ShareKeys(hosts) // the ConfigMap only has the paths of keys in the home directory
+	return lb.CheckUnlisted(ctx, hosts, op.connect.Host)
+}

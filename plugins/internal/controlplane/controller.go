@@ -33,6 +33,7 @@ type Controller struct {
 	configErr error      // why its k0s.yaml is invalid
 	wanted    config.K0s // from the cluster file
 	leftover  bool       // a failed join left its data and its token there
+	unused    bool       // k0s's data directory was empty when the host was inspected
 	newcomer  bool       // it joins as a new member, with a token
 	member    uint64     // ID of its etcd member, from etcd or its files; 0 until then
 
@@ -48,7 +49,12 @@ func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc) {
 	m.Inspect(ctx, connect, func(ctx context.Context) error {
 		m.status = m.askStatus(ctx)
 		err := m.identify(ctx)
-		m.New = m.CA == "" && !m.Running()
+		m.New, m.unused = m.CA == "" && !m.Running(), false
+		if err != nil || !m.New {
+			return err
+		}
+		hasData, err := m.K0s.HasData(ctx)
+		m.unused = err == nil && !hasData
 		return err
 	})
 }

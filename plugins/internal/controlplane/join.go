@@ -156,13 +156,7 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 			if err := m.Stop(ctx); err != nil {
 				return err
 			}
-			kept := k0s.KeptDataPath(time.Now()) // if a recovery has removed it, it may have changes that the others lack
-			if err := m.K0s.MoveEtcdData(ctx, kept); err != nil {
-				return err
-			}
-			cp.Report.Warn(fmt.Sprintf("%s has etcd data from an earlier join, which is now in %s: delete it if you "+
-				"don't need it", m.Name(), kept))
-			if err := m.K0s.Reset(ctx); err != nil {
+			if err := cp.moveJoinData(ctx, m); err != nil {
 				return err
 			}
 		}
@@ -171,6 +165,21 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 		}
 		return cp.install(ctx, m, k0s.TokenPath)
 	})
+}
+
+// moveJoinData moves aside the etcd data that an unfinished join has left on a host, if there is any. If a recovery has
+// removed the member, that data may have changes that the others lack. k0s must be stopped.
+func (cp *ControlPlane) moveJoinData(ctx context.Context, m *Controller) error {
+	if found, err := m.K0s.HasEtcdData(ctx); err != nil || !found {
+		return err
+	}
+	kept := k0s.KeptDataPath(time.Now())
+	if err := m.K0s.MoveEtcdData(ctx, kept); err != nil {
+		return err
+	}
+	cp.Report.Warn(fmt.Sprintf("%s has etcd data from an unfinished join, which is now in %s: delete it if you "+
+		"don't need it", m.Name(), kept))
+	return nil
 }
 
 // stopNewcomers returns the hosts that join as new members, and so need a token. It stops k0s on them, and removes
@@ -275,8 +284,8 @@ func (cp *ControlPlane) enter(ctx context.Context, m *Controller) error {
 // undoTimeout limits how long undoing a join may take. Without its etcd member, k0s takes half a minute to stop.
 const undoTimeout = 2 * time.Minute
 
-// undoJoin undoes a failed join: it removes the member and resets the host. A working voter stays. Before v1.35.5, k0s
-// adds voters instead of learners, and they count toward the quorum even if they never start. If the run was
+// undoJoin undoes a failed join: it removes the member, and rolls back the host. A working voter stays. Before v1.35.5,
+// k0s adds voters instead of learners, and they count toward the quorum even if they never start. If the run was
 // interrupted, undoJoin does nothing, because the next run continues the join.
 func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 	if ctx.Err() != nil {
@@ -302,13 +311,27 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 			return partlyJoined(err)
 		}
 	}
-	err = m.Conn.Service(k0s.ControllerService).Stop(ctx)
-	if err == nil {
-		err = m.K0s.Reset(ctx)
-	}
-	if err != nil {
-		return fmt.Errorf("%s is only partly joined: %w: rerun the command once it's reachable, or run "+
-			"`k0s stop && k0s reset` on it", m.Conn.Name(), err)
+	if err := cp.rollBackHost(ctx, m); err != nil {
+		return fmt.Errorf("%s is only partly joined: %w: rerun the command once it's reachable", m.Conn.Name(), err)
 	}
 	return nil
+}
+
+// rollBackHost stops k0s on a host that has failed to join. It only resets a host that had nothing in k0s's data
+// directory. Any other host may have pods, images and manifests from before this run.
+func (cp *ControlPlane) rollBackHost(ctx context.Context, m *Controller) error {
+	service := m.Conn.Service(k0s.ControllerService)
+	if err := service.Stop(ctx); err != nil {
+		return err
+	}
+	if m.unused {
+		return m.K0s.Reset(ctx)
+	}
+	if err := service.Disable(ctx); err != nil {
+		return err
+	}
+	cp.Report.Warn(fmt.Sprintf("%s wasn't reset, because it already had files in %s. It may have the cluster's private "+
+		"keys: solve the cause, and rerun the command. If you no longer need the host, run this on it: %s", m.Name(),
+		m.Entry.DataDirOrDefault(), machine.CleanCommand(m.Entry)))
+	return cp.moveJoinData(ctx, m)
 }

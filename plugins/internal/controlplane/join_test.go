@@ -405,8 +405,8 @@ func TestEnterRemovesMemberOfStoppedHost(t *testing.T) {
 	}
 }
 
-// A failed join leaves data behind if the host was unreachable. The host is reset before it joins again.
-func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
+// A failed join leaves data behind if the host was unreachable. Only its etcd data moves before it joins again.
+func TestLeftoversOfFailedJoinAreMovedAside(t *testing.T) {
 	w, _, e := joinWorld(t)
 	h := w.Hosts["10.10.1.2"]
 	h.Files["/var/lib/k0s/pki/ca.crt"] = machinetest.CA
@@ -418,9 +418,27 @@ func TestLeftoversOfFailedJoinAreReset(t *testing.T) {
 	if _, err := c.prepareJoin(t.Context(), c.Controllers()[1:2]); err != nil {
 		t.Fatal(err)
 	}
-	order := regexp.MustCompile(`(?s)stop k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-.*k0s reset\n.*write /etc/k0s/kubectl-ha.token\n`)
-	if got := h.Did(); !order.MatchString(got) {
+	order := regexp.MustCompile(`(?s)stop k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-.*write /etc/k0s/kubectl-ha.token\n`)
+	if got := h.Did(); !order.MatchString(got) || strings.Contains(got, "k0s reset") {
 		t.Errorf("did:\n%s", got)
+	}
+}
+
+func TestFailedJoinDoesNotResetAHostThatHadData(t *testing.T) {
+	for name, file := range map[string]string{
+		"it rejoins after a restore": "/var/lib/k0s/pki/ca.crt",
+		"it has an image bundle":     "/var/lib/k0s/images/bundle.tar",
+	} {
+		w, _, e := joinWorld(t)
+		h := w.Hosts["10.10.1.2"]
+		h.Files[file] = machinetest.CA
+		c := compared(t, w, e)
+		h.Files["/var/lib/k0s/etcd/member/snap/db"] = ""
+		err := c.undoJoin(t.Context(), c.Controllers()[1])
+		order := regexp.MustCompile(`(?s)stop k0scontroller\ndisable k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-`)
+		if did := h.Did(); err != nil || !order.MatchString(did) || strings.Contains(did, "k0s reset") {
+			t.Errorf("%s: got %v after:\n%s", name, err, did)
+		}
 	}
 }
 

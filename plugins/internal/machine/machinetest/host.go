@@ -134,6 +134,10 @@ func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (s
 		file, _, _ := strings.Cut(paths, " ")
 		return strings.TrimSuffix(file, ";"), nil
 	}
+	if rest, looks := strings.CutPrefix(command, "ls -A "); looks {
+		folder, _, _ := strings.Cut(rest, " ")
+		return h.anyFileIn(folder), nil
+	}
 	if match := resetScript.FindStringSubmatch(command); match != nil {
 		command = match[1]
 	}
@@ -149,6 +153,18 @@ func (h *Conn) Has(path string) bool {
 	defer h.mu.Unlock()
 	_, found := h.Files[path]
 	return found
+}
+
+// anyFileIn returns the path of one of the files below a folder, or "".
+func (h *Conn) anyFileIn(folder string) string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for path := range h.Files {
+		if strings.HasPrefix(path, folder+"/") {
+			return path
+		}
+	}
+	return ""
 }
 
 // ReadFile reads a file.

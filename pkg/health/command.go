@@ -72,13 +72,27 @@ func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
 	return new(d.interrupted(c.Name, c.Unfinished.Command).detail(logged(c)))
 }
 
+// unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
+// steps, such as deleting a syncer that has the key for another cluster's load balancers.
+func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
+	needsBackup := func(c Controller) bool { return c.Unfinished != nil && c.Unfinished.NeedsBackup }
+	if c.SSH != nil || d.otherCluster(c) != nil || !slices.ContainsFunc(d.Controllers, needsBackup) {
+		return nil
+	}
+	return new(finding(RestoreUnfinished, Problem, c.Name, "a restore hasn't finished on "+theHosts).
+		fix(d.command("To finish it with the same backup", "ha-recover", "--from-backup", "BACKUP")))
+}
+
 // unfinishedRecovery explains every controller that doesn't work while a recovery or restore hasn't finished. Their
 // usual fixes could start a second control plane.
 func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	var all Record
 	for _, other := range d.Controllers {
 		if r := other.Unfinished; r != nil && r.Command == "ha-recover" {
-			all = Record{r.Command, all.Restored || r.Restored, all.Isolated || r.Isolated, all.Joining || r.Joining}
+			all = Record{
+				Command: r.Command, Restored: all.Restored || r.Restored, Isolated: all.Isolated || r.Isolated,
+				Joining: all.Joining || r.Joining,
+			}
 		}
 	}
 	if all.Command == "" || c.Unfinished == nil && c.CA != "" && c.API == nil {

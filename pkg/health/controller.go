@@ -30,8 +30,9 @@ func (d *diagnosis) checkControllers() {
 		return
 	}
 	causes := []cause{
-		d.upgrading, d.inMaintenance, d.unreachable, d.otherCluster, d.failedDisk, d.unfinishedRecovery, d.moved, d.notMember,
-		d.missingKey, d.expired, d.unfinishedCommand, d.invalidConfig, d.notRunning, d.failedEtcd, d.failedAPIServer,
+		d.unfinishedRestore, d.upgrading, d.inMaintenance, d.unreachable, d.otherCluster, d.failedDisk,
+		d.unfinishedRecovery, d.moved, d.notMember, d.missingKey, d.expired, d.unfinishedCommand, d.invalidConfig,
+		d.notRunning, d.failedEtcd, d.failedAPIServer,
 	}
 	for _, c := range d.Controllers {
 		for _, applies := range causes {

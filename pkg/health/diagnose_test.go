@@ -219,6 +219,11 @@ func situations() []situation {
 			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark
 			s.powerOff(0)
 		}},
+		{"a restore was interrupted", RestoreUnfinished, func(s healthy) {
+			s.Controllers[0].Unfinished = &Record{Command: "ha-recover", NeedsBackup: true}
+			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark // from the backup
+			s.wipe(2)
+		}},
 		{"a reboot was interrupted", Maintenance, func(s healthy) { s.Objects.EtcdMembers[1].DrainedBy = RebootMark }},
 		{"a controller is still booting", Maintenance, func(s healthy) {
 			s.Objects.EtcdMembers[1].DrainedBy, s.Objects.Maintenance.Reboot.Updated = RebootMark, s.Taken
@@ -536,6 +541,16 @@ func FuzzDiagnose(f *testing.F) {
 			Diagnose(s)
 		}
 	})
+}
+
+func TestOnlyARestoreFinishesTheStepsThatNeedTheBackup(t *testing.T) {
+	s := load(t, "testdata/healthy.json")
+	s.Controllers[0].Unfinished = &Record{Command: "ha-recover", NeedsBackup: true}
+	for _, command := range []string{"ha-init", "ha-join", "ha-update"} {
+		if got := Obstacles(s, command); len(got) != 1 || firstCommand(got[0].Fix) != "ha-recover" {
+			t.Errorf("%s: got %v", command, got)
+		}
+	}
 }
 
 func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {

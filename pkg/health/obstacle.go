@@ -15,7 +15,10 @@ func Obstacles(s *Snapshot, command string) Findings {
 		return nil
 	}
 	// These keep any command from working on all controllers. ha-eject can still remove one of them.
-	ids := []ID{CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, ServiceMissing, DataLost}
+	ids := []ID{
+		CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, ServiceMissing, DataLost,
+		RestoreUnfinished,
+	}
 	switch command {
 	case "ha-eject":
 		ids = nil

@@ -68,9 +68,10 @@ type Record struct {
 	Command string // "ha-update" or "ha-recover"
 
 	// The other fields are for ha-recover.
-	Restored bool `json:",omitempty"` // the host's data comes from a backup
-	Isolated bool `json:",omitempty"` // it has become the only member of its etcd
-	Joining  bool `json:",omitempty"` // the other controllers were joining it
+	NeedsBackup bool `json:",omitempty"` // a restore has steps left that no other command runs
+	Restored    bool `json:",omitempty"` // a restore only has the steps of ha-init left
+	Isolated    bool `json:",omitempty"` // it has become the only member of its etcd
+	Joining     bool `json:",omitempty"` // the other controllers were joining it
 }
 
 // Controller is the state of a controller in the cluster file, or of an etcd member that isn't in it.

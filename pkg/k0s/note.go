@@ -24,6 +24,10 @@ type Note struct {
 
 	// Backup is the checksum of the snapshot that a restore has created the data from.
 	Backup []byte `json:"backup,omitempty"`
+	// Restoring is set until a restore has run the steps that need the backup. After those, ha-init can finish it.
+	Restoring bool `json:"restoring,omitempty"`
+	// OutOfService has the SSH addresses of the workers that were out of service when a restore began.
+	OutOfService []string `json:"outOfService,omitempty"`
 
 	// MovedFrom is the host's former address, while ha-update moves it to a new one.
 	MovedFrom string `json:"movedFrom,omitempty"`
@@ -38,6 +42,12 @@ type Note struct {
 
 	// Unchanged is set if etcd hasn't added anything to its log since the command that left the note.
 	Unchanged bool `json:"-"`
+}
+
+// NeedsBackup reports whether the note is from a restore that only the same command can finish. If the user has started
+// k0s again with the data from before, that restore is over. The note can be nil.
+func (note *Note) NeedsBackup() bool {
+	return note != nil && note.Restoring && (note.Backup != nil || note.Unchanged)
 }
 
 // noteName is in a folder whose other files etcd ignores.
@@ -79,7 +89,7 @@ func (n *Instance) withNote(ctx context.Context, note Note, script shell.Command
 }
 
 // script returns noteWork for this note.
-func (note Note) script() shell.Command {
+func (note *Note) script() shell.Command {
 	text, _ := json.Marshal(note) //nolint:errchkjson // it only fails for years after 9999
 	return shell.Script(noteWork).With("note", string(text))
 }

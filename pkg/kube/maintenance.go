@@ -75,6 +75,11 @@ func (c *Cluster) ForgetReboot(ctx context.Context) error {
 	return c.writeNoteEntries(ctx, map[string]string{rebootKey: ""})
 }
 
+// ForgetMaintenance removes the marks of all load balancers, and the progress of a reboot.
+func (c *Cluster) ForgetMaintenance(ctx context.Context) error {
+	return c.writeNoteEntries(ctx, map[string]string{balancersKey: "", rebootKey: ""})
+}
+
 func (c *Cluster) writeNoteJSON(ctx context.Context, key string, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {

@@ -44,6 +44,7 @@ type Node struct {
 	Version      string // the kubelet's version
 	MachineID    string // the host's /etc/machine-id
 	BootID       string `json:",omitempty"`
+	Cordoned     bool   `json:",omitempty"`
 	DrainedBy    string `json:",omitempty"` // value of DrainAnnotation
 
 	Labels map[string]string `json:"-"`
@@ -143,6 +144,7 @@ func NodeOf(n *corev1.Node) Node {
 		Version:      n.Status.NodeInfo.KubeletVersion,
 		MachineID:    n.Status.NodeInfo.MachineID,
 		BootID:       n.Status.NodeInfo.BootID,
+		Cordoned:     n.Spec.Unschedulable,
 		DrainedBy:    drainedBy(n),
 		Labels:       n.Labels,
 		Taints:       n.Spec.Taints,

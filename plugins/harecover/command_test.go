@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -111,9 +112,9 @@ func TestRestoreChecksTheData(t *testing.T) {
 		"it's stopped":           {change: func(w *machinetest.World) { w.Stop(first) }, replaced: 1},
 		"interrupted":            {note: &k0s.Note{Backup: sum, Began: now}, restored: true},
 		"another one is joining": {note: &k0s.Note{Backup: sum, Began: now}, change: func(w *machinetest.World) { w.ControlPlane(second) }, restored: true},
-		"k0s has never started":  {note: &k0s.Note{Backup: sum, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
+		"k0s has never started":  {note: &k0s.Note{Backup: sum, Restoring: true, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
 		"another one has run instead": {
-			note: &k0s.Note{Backup: sum, Unchanged: true}, replaced: 2,
+			note: &k0s.Note{Backup: sum, Restoring: true, Unchanged: true}, replaced: 2,
 			change: func(w *machinetest.World) { w.ControlPlane(second); w.Stop(first) },
 		},
 		"another one was started by hand": {
@@ -121,11 +122,20 @@ func TestRestoreChecksTheData(t *testing.T) {
 			change: func(w *machinetest.World) { w.ControlPlane(second) },
 			views:  []etcd.View{{Status: etcd.Status{ID: 1, Cluster: 1}}, {Status: etcd.Status{ID: 2, Cluster: 2}}},
 		},
-		"it's in use since": {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
-		"another backup":    {note: &k0s.Note{Backup: []byte{2}, Began: now}, replaced: 1},
+		"it's in use since":      {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
+		"its own steps are left": {note: &k0s.Note{Backup: sum, Restoring: true, Began: now.Add(-24 * time.Hour)}, restored: true},
+		"another backup":         {note: &k0s.Note{Backup: []byte{2}, Began: now}, replaced: 1},
 		"another cluster": {
 			change:  func(w *machinetest.World) { w.Hosts[first].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA },
-			refused: "another cluster than the backup", replaced: 1,
+			refused: "cluster staging", replaced: 1,
+		},
+		"a worker of another cluster": {
+			change:  func(w *machinetest.World) { w.JoinWorker("10.10.20.2", "https://10.10.4.10:6443", machinetest.OtherCA) },
+			refused: "cluster staging", replaced: 1,
+		},
+		"data without a CA": {
+			change:  func(w *machinetest.World) { w.Hosts[second].Files["/var/lib/k0s/etcd/member/snap/db"] = "" },
+			refused: second, replaced: 2,
 		},
 	} {
 		w := machinetest.New(t, machinetest.ClusterFile)
@@ -137,10 +147,70 @@ func TestRestoreChecksTheData(t *testing.T) {
 		op.ControlPlane.Controllers()[0].Note = c.note
 		r := &restoration{backup: &backup.File{Backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}}, began: now}
 		r.backup.Fingerprint, _ = kube.Fingerprint([]byte(machinetest.CA))
+		r.backup.Cluster = "staging"
 		r.chooseSeed(op.ControlPlane, etcd.NewState(c.views))
-		err := errors.Join(r.checkData(op.ControlPlane)...)
+		err := errors.Join(append(r.checkData(op.ControlPlane), r.checkOrigin(op))...)
 		if r.restored != c.restored || len(r.replaced) != c.replaced || (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
 			t.Errorf("%s: restored is %v, %d are replaced, problems are %v", name, r.restored, len(r.replaced), err)
+		}
+	}
+}
+
+func TestRestoreFindsMembersThatTheFileLacks(t *testing.T) {
+	cp1, cp9 := etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(9, "cp9", "10.10.9.2")
+	stored := func(index uint64, members ...etcd.Member) health.Controller {
+		return health.Controller{Stored: &etcd.View{Status: etcd.Status{Index: index}, Members: members}}
+	}
+	running := etcd.State{Members: []etcd.Member{cp1, cp9}, Views: map[uint64]etcd.View{1: {}, 9: {}}}
+	for name, c := range map[string]struct {
+		snapshot   health.Snapshot
+		poweredOff []string
+		refused    bool
+	}{
+		"k0s is stopped everywhere": {health.Snapshot{Controllers: []health.Controller{stored(5, cp1, cp9)}}, nil, true},
+		"it's powered off":          {health.Snapshot{Controllers: []health.Controller{stored(5, cp1, cp9)}}, []string{"cp9"}, false},
+		"only old files list it":    {health.Snapshot{Controllers: []health.Controller{stored(9, cp1), stored(5, cp1, cp9)}}, nil, false},
+		"it responds":               {health.Snapshot{Etcd: running}, []string{"cp9"}, true},
+	} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2")
+		op := operationtest.New(t, w, etcdtest.New(), nil)
+		op.Snapshot = &c.snapshot
+		r := &restoration{replaced: op.ControlPlane.Controllers()[:1]}
+		if problems := r.checkMembers(op, c.poweredOff); len(problems) > 0 != c.refused {
+			t.Errorf("%s: got %v", name, problems)
+		}
+	}
+}
+
+func TestACopyDoesNotUseTheAddressOfItsOriginal(t *testing.T) {
+	parse := func(spec string) config.Object {
+		object, err := config.ParseObject([]byte("spec: " + spec))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return object
+	}
+	external := parse("{api: {externalAddress: 10.0.0.1}}")
+	virtual := func(address string) config.Object {
+		return parse("{network: {controlPlaneLoadBalancing: {enabled: true, keepalived: {vrrpInstances: [{virtualIPs: [" + address + "/24]}]}}}}")
+	}
+	for name, c := range map[string]struct {
+		backup, file config.Object
+		lb           config.LoadBalancer
+		want         string // externalAddress and the virtual address
+	}{
+		"in place":                     {external, nil, config.LoadBalancer{Address: "10.0.0.1"}, "10.0.0.1"},
+		"without a load balancer":      {external, nil, config.LoadBalancer{Address: "10.0.0.2", None: true}, ""},
+		"with k0s's own":               {external, virtual("10.0.0.2"), config.LoadBalancer{Address: "10.0.0.2", CPLB: true}, "10.0.0.2"},
+		"another virtual address":      {virtual("10.0.0.1"), virtual("10.0.0.2"), config.LoadBalancer{Address: "10.0.0.2", CPLB: true}, "10.0.0.2"},
+		"HAProxy instead of k0s's own": {virtual("10.0.0.1"), nil, config.LoadBalancer{Address: "10.0.0.2"}, ""},
+		"in place, with k0s's own":     {virtual("10.0.0.1"), nil, config.LoadBalancer{Address: "10.0.0.1", CPLB: true}, "10.0.0.1"},
+	} {
+		file := &config.File{Cluster: &config.Cluster{K0s: config.K0s{Config: c.file}}, LoadBalancer: &c.lb}
+		settings := restoredSettings(&backup.File{Settings: c.backup}, file)
+		if got := settings.ExternalAddress() + settings.VirtualAddress(); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }
@@ -172,11 +242,12 @@ func TestChooseVersion(t *testing.T) {
 func TestYesDoesNotReplaceACluster(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
-	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
+	op := operationtest.New(t, w, etcdtest.New(), nil)
+	cp := op.ControlPlane
 	r := &restoration{backup: &backup.File{}, binaries: &binaries{}, replaced: cp.Controllers()[:1]}
 	for typed, want := range map[string]int{"y": cli.ExitRefused, "": cli.ExitRefused, cp.File.Cluster.Name: cli.ExitDone} {
 		confirmer := &cli.Confirmer{In: lineByLine(typed + "\n"), Out: io.Discard, Terminal: typed != "", Yes: true}
-		if err := r.confirm(t.Context(), confirmer, cp, nil, ""); cli.ExitCode(err) != want {
+		if err := r.confirm(t.Context(), confirmer, op, nil, ""); cli.ExitCode(err) != want {
 			t.Errorf("%q: got %v", typed, err)
 		}
 	}

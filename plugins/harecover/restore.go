@@ -35,6 +35,8 @@ type restoration struct {
 	replaced []*controlplane.Controller
 	// restored is set if an interrupted run has already restored this backup. k0s may be running with that data.
 	restored bool
+	// outOfService has the SSH addresses of the workers that were marked as out of service before the restore.
+	outOfService []string
 	// unknownNodes joined after the backup, and aren't in the cluster file. restartWorkers sets them.
 	unknownNodes []string
 }
@@ -61,7 +63,7 @@ func (o *Options) restore(ctx context.Context) error {
 	}
 	defer file.Close()
 	r := &restoration{backup: file, began: o.now()}
-	if err := op.Preflight(ctx, r.check(ctx, op, o.KeepVersion)); err != nil {
+	if err := op.Preflight(ctx, r.check(ctx, op, o.KeepVersion, o.PoweredOff)); err != nil {
 		return err
 	}
 	steps := restoreSteps(op, r)
@@ -74,7 +76,7 @@ func (o *Options) restore(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return op.Settings.Report.Prompt(func() error { return r.confirm(ctx, confirmer, cp, counts, o.ReplaceCluster) })
+		return op.Settings.Report.Prompt(func() error { return r.confirm(ctx, confirmer, op, counts, o.ReplaceCluster) })
 	})
 	switch {
 	case err != nil:
@@ -164,14 +166,15 @@ func (r *restoration) compare(ctx context.Context, op *operation.Operation) ([][
 
 // confirm says whose backup it is and what happens, and asks for confirmation. To replace a cluster's data, the user
 // has to type its name, unless that's in confirmed.
-func (r *restoration) confirm(ctx context.Context, confirmer *cli.Confirmer, cp *controlplane.ControlPlane,
+func (r *restoration) confirm(ctx context.Context, confirmer *cli.Confirmer, op *operation.Operation,
 	counts [][]kube.Count, confirmed string) error {
+	cp := op.ControlPlane
 	out, name := confirmer.Out, cp.File.Cluster.Name
 	fmt.Fprint(out, r.backup.Origin())
 	if len(counts) > 0 {
 		backup.PrintCounts(out, []string{"BACKUP", "NOW"}[:len(counts)], counts...)
 	}
-	for _, line := range slices.Concat(r.binaries.describe(), describeFiles(r.files)) {
+	for _, line := range slices.Concat(r.binaries.describe(), describeFiles(r.files), describeMaintenance(op.Workers)) {
 		fmt.Fprintln(out, line)
 	}
 	if r.restored {
@@ -194,17 +197,21 @@ func (r *restoration) confirm(ctx context.Context, confirmer *cli.Confirmer, cp 
 
 // check returns the reasons why the backup can't be restored on these hosts. It also chooses the first controller, and
 // plans the configuration, the files and the k0s version.
-func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVersion bool) []error {
+func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVersion bool,
+	poweredOff []string) []error {
 	cp := op.ControlPlane
 	if problems := append(cp.Problems(), op.LoadBalancer.Problems()...); len(problems) > 0 {
 		return problems
 	}
 	r.chooseSeed(cp, op.Snapshot.Etcd)
-	problems := slices.Concat(op.CheckHosts(), r.checkData(cp), r.checkMembers(op))
+	if err := r.checkOrigin(op); err != nil { // the advice of other checks would be for the wrong cluster
+		return []error{err}
+	}
+	problems := slices.Concat(r.planMaintenance(op), op.CheckHosts(), r.checkData(cp), r.checkMembers(op, poweredOff))
 	if len(problems) > 0 {
 		return problems
 	}
-	r.config, _ = cp.WithAddresses(r.backup.Settings, cp.Seed)
+	r.config, _ = cp.WithAddresses(restoredSettings(r.backup, cp.File), cp.Seed)
 	cp.Seed.New = !cp.Seed.Installed() // an interrupted run may have only restored the CA
 	r.binaries, problems = planBinaries(ctx, op, r.backup, keepVersion)
 	var err error
@@ -213,6 +220,19 @@ func (r *restoration) check(ctx context.Context, op *operation.Operation, keepVe
 		err = errors.Join(err, cp.Seed.At(cp.Seed.K0s.CheckRestore(ctx, r.backup.Backup)))
 	}
 	return slices.Concat(problems, machine.Problems(err), r.checkGone(ctx, op), r.checkRejoin(ctx, op))
+}
+
+// restoredSettings returns the backup's k0s.yaml. If the control plane gets another address, the cluster file decides
+// how clients reach it. Otherwise, a copy would send its pods and workers to the original, or take its virtual address.
+func restoredSettings(from *backup.File, file *config.File) config.Object {
+	if config.SameAddress(from.Address(), file.LoadBalancer.Address) {
+		return from.Settings
+	}
+	fields := []string{"spec.network.controlPlaneLoadBalancing", "spec.network.nodeLocalLoadBalancing"}
+	if file.LoadBalancer.Internal() { // otherwise, ControlPlane.WithAddresses replaces it
+		fields = append(fields, "spec.api.externalAddress")
+	}
+	return from.Settings.WithFieldsOf(file.Cluster.K0s.Config, fields...)
 }
 
 // checkRejoin returns what would stop the run halfway, before the other hosts use the restored control plane.
@@ -228,7 +248,7 @@ func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) 
 		return m.K0s.CheckCopy(ctx)
 	})
 	return slices.Concat(machine.Problems(noSpace), operation.CheckWorkers(cp, op.Workers),
-		op.BalancersInMaintenance().Errors(), op.LoadBalancer.Check(ctx, cp.Addresses(), nil))
+		op.LoadBalancer.Check(ctx, cp.Addresses(), nil))
 }
 
 // chooseSeed finds out whether the run continues an interrupted one. Otherwise, all etcd data is replaced.
@@ -248,40 +268,79 @@ func (r *restoration) chooseSeed(cp *controlplane.ControlPlane, state etcd.State
 	cp.SetSeed(withData[i])
 }
 
-// resumeWithin is how long a rerun continues a restore after k0s has started. Later, the cluster is probably in use,
-// and the user expects the backup's data.
+// resumeWithin is how long a rerun continues a restore that only has the steps of ha-init left. Later, the cluster is
+// probably in use, and the user expects the backup's data.
 const resumeWithin = time.Hour
 
 // continues reports whether the host's data comes from an interrupted restore of this backup.
 func (r *restoration) continues(m *controlplane.Controller) bool {
 	return m.Note != nil && m.CA == r.backup.Fingerprint && bytes.Equal(m.Note.Backup, r.backup.Snapshot.SHA256) &&
-		(m.Note.Unchanged || r.began.Sub(m.Note.Began).Abs() < resumeWithin)
+		(m.Note.Restoring || r.began.Sub(m.Note.Began).Abs() < resumeWithin)
 }
 
-// checkData returns an error for each controller that belongs to another cluster than the backup.
+// checkOrigin returns an error if hosts belong to another cluster than the backup. Usually, it's the wrong backup.
+func (r *restoration) checkOrigin(op *operation.Operation) error {
+	var names []string
+	for _, m := range slices.Concat(op.ControlPlane.Machines(), op.Workers) {
+		if m.BelongsToCluster() && m.CA != r.backup.Fingerprint {
+			names = append(names, m.Entry.Conn.String())
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the backup is from another cluster than %s\n%sUse a backup of their cluster, or a cluster file "+
+		"without these hosts", health.List(names), r.backup.Origin())
+}
+
+// checkData returns an error for each controller that has data of an unknown cluster.
 func (r *restoration) checkData(cp *controlplane.ControlPlane) []error {
 	var problems []error
 	for _, m := range cp.Controllers() {
-		used := m.BelongsToCluster() || m.EtcdData || m.Starts() && !r.restored // otherwise, it may be joining
-		if used && m.CA != r.backup.Fingerprint || m.Facts.Services[k0s.WorkerService] == "active" {
-			problems = append(problems, m.At(fmt.Errorf("it has data of another cluster than the backup: correct the "+
-				"cluster file, or copy %s to a safe place, and run `k0s stop; k0s reset` on it", m.Entry.DataDirOrDefault())))
+		used := m.EtcdData || m.Starts() && !r.restored // otherwise, it may be joining
+		if used && !m.BelongsToCluster() || m.Facts.Services[k0s.WorkerService] == "active" {
+			problems = append(problems, m.At(fmt.Errorf("k0s has run there, but not as a controller of the backup's "+
+				"cluster with its data in %s: correct the cluster file", m.Entry.DataDirOrDefault())))
 		}
 	}
 	if len(problems) > 0 || len(r.replaced) == 0 {
 		return problems
 	}
-	return cp.CheckHosts(cp.File.LoadBalancer) // a rehearsal has the same CA, but another address
+	return cp.CheckEveryHost(cp.File.LoadBalancer) // a rehearsal has the same CA, but another address
 }
 
-// checkMembers returns an error for each etcd member that the restore couldn't stop. It would keep the present data.
-func (r *restoration) checkMembers(op *operation.Operation) []error {
+// checkMembers returns an error for each etcd member that the restore couldn't stop, unless the user has confirmed that
+// it's powered off. It would keep the present data.
+func (r *restoration) checkMembers(op *operation.Operation, poweredOff []string) []error {
+	if len(r.replaced) == 0 {
+		return nil
+	}
 	var problems []error
-	for _, member := range controlplane.MembersWithout(op.Snapshot.Etcd.Members, op.ControlPlane.Controllers()) {
-		if len(r.replaced) > 0 && !member.Idle() {
-			problems = append(problems, fmt.Errorf("the etcd member %s isn't in the cluster file: add it. If it's lost, "+
-				"first remove it with `kubectl ha-eject`, or with `%s` if etcd has no quorum", member, commandName))
+	for _, member := range controlplane.MembersWithout(presentMembers(op.Snapshot), op.ControlPlane.Controllers()) {
+		_, responds := op.Snapshot.Etcd.Views[member.ID]
+		switch {
+		case member.Idle():
+		case responds:
+			problems = append(problems, fmt.Errorf("the etcd member %s runs, but isn't in the cluster file: add it", member))
+		case !slices.Contains(poweredOff, member.Argument()):
+			problems = append(problems, fmt.Errorf("the etcd member %s isn't in the cluster file, so it would keep the "+
+				"present data: add it. If it's powered off for good, rerun with --powered-off=%s", member,
+				shell.Word(member.Argument())))
 		}
 	}
 	return problems
+}
+
+// presentMembers returns etcd's members. If none responds, the list comes from the most recent files of a stopped one.
+func presentMembers(s *health.Snapshot) []etcd.Member {
+	if len(s.Etcd.Members) > 0 {
+		return s.Etcd.Members
+	}
+	var latest etcd.View
+	for _, c := range s.Controllers {
+		if c.Stored != nil && c.Stored.Status.Index >= latest.Status.Index {
+			latest = *c.Stored
+		}
+	}
+	return latest.Members
 }

@@ -42,9 +42,11 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		checkRestored("Check the restored data", cp, r),
 		endOperations("End operations in the backup", cp),
-		deleteSyncer("Delete the former syncer", cp, r),
+		forgetBalancers("Forget the former load balancers", cp, r),
 		deleteObjects("Delete the objects of former controllers", cp, returning),
+		replaceMarks("Update the maintenance marks", op),
 		restartWorkers("Restart workers that need it", op, r),
+		markRestored("Mark the data as restored", cp, r),
 	}
 }
 
@@ -56,6 +58,20 @@ func (r *restoration) unlessRestored(s step.Step) step.Step {
 		}
 		return ""
 	})
+}
+
+// note returns what a controller remembers while the restore's own steps run.
+func (r *restoration) note() k0s.Note {
+	return k0s.Note{Cluster: r.backup.Fingerprint, Began: r.began, Restoring: true, OutOfService: r.outOfService}
+}
+
+// markRestored lets ha-init finish the restore, because only its steps are left.
+func markRestored(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+	return step.Step{ID: "mark-restored", Title: title, Run: func(ctx context.Context) error {
+		note := r.note()
+		note.Backup, note.Restoring = r.backup.Snapshot.SHA256, false
+		return cp.Seed.At(cp.Seed.K0s.WriteNote(ctx, note))
+	}}
 }
 
 // recheckData fails if another run has changed the controllers while the user read the question.
@@ -141,7 +157,7 @@ func stopControllers(title string, s *machine.Settings, all []*controlplane.Cont
 				if err := m.K0s.ReleaseAddress(ctx); err != nil {
 					return err
 				}
-				if err := m.K0s.Halt(ctx, k0s.Note{Cluster: m.CA, Began: r.began}); err != nil {
+				if err := m.K0s.Halt(ctx, r.note()); err != nil {
 					return err
 				}
 				m.MarkStopped()
@@ -203,7 +219,8 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 			if err := m.WriteConfig(ctx, r.config); err != nil {
 				return m.At(err)
 			}
-			note := k0s.Note{Cluster: r.backup.Fingerprint, Began: r.began, Backup: r.backup.Snapshot.SHA256}
+			note := r.note()
+			note.Backup = r.backup.Snapshot.SHA256
 			m.MarkRestored(note.Cluster, r.config)
 			return m.At(m.K0s.Restore(ctx, note))
 		},
@@ -262,11 +279,12 @@ func endOperations(title string, cp *controlplane.ControlPlane) step.Step {
 	}}
 }
 
-// deleteSyncer deletes the backup's syncer if the control plane has another address now. With its SSH key, it would
-// point the former load balancers at this cluster. If the cluster file asks for a syncer, ha-init installs a new one.
-func deleteSyncer(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
+// forgetBalancers deletes what leads to the backup's load balancers, if the control plane has another address now. They
+// may serve the original cluster. With its SSH key, the backup's syncer would point them at this one. The steps of
+// ha-init then list the hosts in the ConfigMap again, and install a new syncer if the cluster file asks for one.
+func forgetBalancers(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
 	return step.Step{
-		ID:    "delete-syncer",
+		ID:    "forget-load-balancers",
 		Title: title,
 		Skip: func(context.Context) (string, error) {
 			if config.SameAddress(r.backup.Address(), cp.File.LoadBalancer.Address) {
@@ -279,7 +297,7 @@ func deleteSyncer(title string, cp *controlplane.ControlPlane, r *restoration) s
 			if err != nil {
 				return err
 			}
-			return k.DeleteSyncer(ctx, manifests.Secret)
+			return errors.Join(k.DeleteSyncer(ctx, manifests.Secret), k.WriteNote(ctx, kube.Note{}))
 		},
 	}
 }
@@ -315,13 +333,18 @@ func restartWorkers(title string, op *operation.Operation, r *restoration) step.
 // leaveOutUnreachable removes unreachable workers without a Node from the rest of the run. The steps of ha-init would
 // take them for new hosts, and refuse to join the controllers.
 func leaveOutUnreachable(op *operation.Operation, nodes []kube.Node) {
-	cluster := op.ControlPlane.File.Cluster
 	for _, m := range machine.Unreachable(op.Workers) {
-		if !slices.ContainsFunc(nodes, func(n kube.Node) bool { return machine.IsNodeOf(n, m.Entry) }) {
+		if !isMarked(m) && !slices.ContainsFunc(nodes, func(n kube.Node) bool { return machine.IsNodeOf(n, m.Entry) }) {
 			op.Settings.ContinueWithout(m, m.Problem)
-			cluster.Hosts = slices.DeleteFunc(cluster.Hosts, func(h *config.HostEntry) bool { return h == m.Entry })
+			leaveOut(op, m)
 		}
 	}
+}
+
+// leaveOut hides a worker from the steps of ha-init, which follow the restore.
+func leaveOut(op *operation.Operation, worker *machine.Machine) {
+	cluster := op.ControlPlane.File.Cluster
+	cluster.Hosts = slices.DeleteFunc(cluster.Hosts, func(h *config.HostEntry) bool { return h == worker.Entry })
 }
 
 // unknownNodes returns the names of the Nodes that the restore has removed, and that belong to none of the hosts.

@@ -132,6 +132,8 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 // recordOf returns the command that hasn't finished on a host, or nil.
 func recordOf(note *k0s.Note, updating bool) *health.Record {
 	switch {
+	case note.NeedsBackup():
+		return &health.Record{Command: "ha-recover", NeedsBackup: true}
 	case note != nil && note.Backup != nil:
 		return &health.Record{Command: "ha-recover", Restored: true}
 	case note != nil && note.MovedFrom != "":

@@ -1,0 +1,145 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/manifests"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// TestRestoreRehearsal restores the backup of a cluster with two load balancers on a spare host. The original must not notice.
+func TestRestoreRehearsal(t *testing.T) {
+	const spare, spareBalancer = "cp4", "lb3"
+	s := newSite(t, guide[0], spare, loadBalancer+":haproxy", secondBalancer+":haproxy", spareBalancer+"=4.13:haproxy")
+	balancers := []string{loadBalancer, secondBalancer}
+	s.write(clusterFile{members: controller(guide[0]), balancers: balancers, address: s.virtualAddress()})
+	s.mustInit()
+	const kubectl = "k0s kubectl -n " + kube.SyncerNamespace
+	s.sh(guide[0], kubectl+" create namespace "+kube.SyncerNamespace+" && "+kubectl+" create secret generic "+manifests.Secret)
+	s.backup(0, "--output-file", "backup.tar.gz")
+	restore := []string{"--yes", "--from-backup=backup.tar.gz"}
+	rehearsal := clusterFile{members: controller(spare), balancers: []string{spareBalancer}}
+	balancerState := func(s *site) (state string) {
+		for _, name := range balancers {
+			state += s.sh(name, "cat /etc/kubectl-ha/keepalived.conf /etc/haproxy/haproxy.cfg | sha256sum; systemctl show -p MainPID haproxy keepalived")
+		}
+		return state
+	}
+	before := balancerState(s)
+
+	t.Run("with its own load balancer", func(t *testing.T) {
+		s := s.in(t)
+		s.write(rehearsal)
+		s.killedAt("end-operations", haRecover, restore...)
+		s.says(s.status(1, "-f", "cluster.yaml"), "--from-backup")
+		if r := s.haInit("--dry-run"); r.code != 3 {
+			t.Errorf("ha-init must refuse to skip the rest of the restore: exit code %d\n%s", r.code, r.stderr)
+		}
+		s.recover(0, restore...)
+		s.sh(spare, kubectl+" get namespace "+kube.SyncerNamespace+" && ! "+kubectl+" get secret "+manifests.Secret)
+		if now := balancerState(s); now != before {
+			t.Errorf("the original's load balancers have changed:\n%s\n%s", before, now)
+		}
+		s.must(s.api().Ready(t.Context()))
+	})
+	t.Run("without a load balancer", func(t *testing.T) {
+		s := s.in(t)
+		s.replace(spare)
+		text, _, _ := strings.Cut(s.text(rehearsal), "---\n")
+		text = regexp.MustCompile(`(?m)^.*externalAddress.*\n`).ReplaceAllString(text, "")
+		s.must(os.WriteFile(s.path("cluster.yaml"), []byte(text), 0o600))
+		s.recover(0, restore...)
+		s.sh(spare, "! grep externalAddress /etc/k0s/k0s.yaml")
+		s.eventually("kubernetes.default only leads to the copy", func(context.Context) error {
+			got := s.sh(spare, "k0s kubectl get endpointslices -o jsonpath='{.items[*].endpoints[*].addresses[*]}'")
+			if got != s.host(spare).Address().String() {
+				return fmt.Errorf("it leads to %q", got)
+			}
+			return nil
+		})
+		s.checkUpdated()
+	})
+	t.Run("on another cluster", func(t *testing.T) {
+		s := s.in(t)
+		s.replace(spare, spareBalancer)
+		s.write(rehearsal)
+		s.mustInit("--write-kubeconfig=")
+		r := s.recover(3, "--from-backup=backup.tar.gz", replaceLab)
+		if s.says(r, "lab at "+s.virtualAddress()); strings.Contains(r.stderr, "reset") {
+			t.Error("it must not advise a reset")
+		}
+	})
+}
+
+// TestRestoreSparesHosts restores a backup in place while a worker is out of service, and while a controller can't join.
+func TestRestoreSparesHosts(t *testing.T) {
+	const formerly, now = "worker-1", "worker-2" // out of service
+	withPods := guide[1]
+	s := newSite(t, "guide", formerly, now)
+	members := append(controller(guide...), worker(formerly, now)...)
+	members[1] = controllerWorker(withPods)[0]
+	s.write(clusterFile{members: members})
+	s.mustInit()
+	s.update(0, "--start-maintenance", formerly)
+	s.update(0, "--start-maintenance", guide[2])
+	s.backup(0, "--output-file", "backup.tar.gz")
+	s.update(0, "--end-maintenance", guide[2])
+	s.update(0, "--end-maintenance", formerly)
+	s.update(0, "--start-maintenance", now)
+	restore := []string{"--from-backup=backup.tar.gz", replaceLab}
+
+	t.Run("a controller fails to join", func(t *testing.T) {
+		s := s.in(t)
+		state := "ls /var/lib/k0s/own-file"
+		if !s.simulated() {
+			state += " && pgrep -x pause"
+		}
+		s.sh(withPods, "touch /var/lib/k0s/own-file")
+		before := s.sh(withPods, state)
+		s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
+		cut := s.at(joining, func(ctx context.Context) error { return s.host(withPods).Cut(ctx, s.host(guide[0])) })
+		r := s.follow(haRecover, nil, cut, append(restore, "--timeout=30s")...)
+		s.heal(withPods)
+		if s.says(r, withPods+" is an etcd voter"); r.code != 1 {
+			t.Errorf("exit code %d", r.code)
+		}
+		if after := s.sh(withPods, state+"; true"); after != before {
+			t.Errorf("the host had\n%s\nand now has\n%s", before, after)
+		}
+	})
+	t.Run("the marks don't go back", func(t *testing.T) {
+		s := s.in(t)
+		s.recover(0, restore...)
+		s.sh(now, "! systemctl is-active k0sworker")
+		if cordoned := s.sh(guide[0], "k0s kubectl get nodes --field-selector spec.unschedulable=true -o name"); cordoned != "node/"+now {
+			t.Fatalf("cordoned Nodes: %q", cordoned)
+		}
+		for _, action := range s.awaitFinding(health.Maintenance).Fix {
+			s.act(action)
+		}
+		s.checkSchedulable()
+		s.checkUpdated()
+	})
+	t.Run("the file lacks a stopped member", func(t *testing.T) {
+		s := s.in(t)
+		for _, name := range guide {
+			s.sh(name, stopNow+"true")
+		}
+		s.write(clusterFile{members: slices.Delete(members, 2, 3)})
+		s.says(s.recover(3, append(restore, "--dry-run")...), "--powered-off="+guide[2])
+		s.must(s.host(guide[2]).Kill(t.Context()))
+		s.sh(now, "systemctl stop k0sworker")
+		s.recover(0, append(restore, "--powered-off="+guide[2])...)
+		s.checkControlPlane(2)
+		s.sh(now, "! systemctl is-active k0sworker")
+	})
+}

@@ -32,6 +32,10 @@ func Diagnose(s *Snapshot) Diagnosis {
 	}
 	d.checkAgents()
 	d.checkUnknown()
+	if len(d.findings.With(RestoreUnfinished)) > 0 { // the objects are still the backup's, and may be about another cluster
+		d.findings = d.findings.With(RestoreUnfinished, CommandRunning, SSHFailed, HostDown, BalancerDown, DiskFull,
+			ClockSkew, OtherCluster)
+	}
 	return Diagnosis{
 		Findings: slices.Concat(d.findings.Of(Problem), d.findings.Of(Unknown), d.findings.Of(Warning)),
 		Rows:     rows,

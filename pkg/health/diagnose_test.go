@@ -221,7 +221,8 @@ func situations() []situation {
 		}},
 		{"a restore was interrupted", RestoreUnfinished, func(s healthy) {
 			s.Controllers[0].Unfinished = &Record{Command: "ha-recover", NeedsBackup: true}
-			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark // from the backup
+			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark // from the backup, like this object
+			s.Objects.EtcdMembers = append(s.Objects.EtcdMembers, kube.EtcdMember{Name: "original", MemberID: "9"})
 			s.wipe(2)
 		}},
 		{"a reboot was interrupted", Maintenance, func(s healthy) { s.Objects.EtcdMembers[1].DrainedBy = RebootMark }},
@@ -546,7 +547,7 @@ func FuzzDiagnose(f *testing.F) {
 func TestOnlyARestoreFinishesTheStepsThatNeedTheBackup(t *testing.T) {
 	s := load(t, "testdata/healthy.json")
 	s.Controllers[0].Unfinished = &Record{Command: "ha-recover", NeedsBackup: true}
-	for _, command := range []string{"ha-init", "ha-join", "ha-update"} {
+	for _, command := range []string{"ha-init", "ha-join", "ha-update", "ha-eject"} {
 		if got := Obstacles(s, command); len(got) != 1 || firstCommand(got[0].Fix) != "ha-recover" {
 			t.Errorf("%s: got %v", command, got)
 		}

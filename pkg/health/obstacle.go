@@ -21,7 +21,7 @@ func Obstacles(s *Snapshot, command string) Findings {
 	}
 	switch command {
 	case "ha-eject":
-		ids = nil
+		ids = []ID{RestoreUnfinished}
 	case "ha-init", "ha-update":
 		ids = append(ids, HostDown, MemberRemoved)
 	}

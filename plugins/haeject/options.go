@@ -105,6 +105,11 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
+	// Until a restore has finished, the objects of a copy lead to the hosts of its original.
+	restore := health.Obstacles(op.Snapshot, "ha-eject").With(health.RestoreUnfinished)
+	if err := op.Preflight(ctx, restore.Errors()); err != nil {
+		return err
+	}
 	find := check
 	if o.ReplacedBy != nil {
 		find = checkReplacement

@@ -289,8 +289,8 @@ func (r *restoration) checkOrigin(op *operation.Operation) error {
 	if len(names) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the backup is from another cluster than %s\n%sUse a backup of their cluster, or a cluster file "+
-		"without these hosts", health.List(names), r.backup.Origin())
+	return fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other hosts in "+
+		"the cluster file", health.List(names), r.backup.Origin())
 }
 
 // checkData returns an error for each controller that has data of an unknown cluster.

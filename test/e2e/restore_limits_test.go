@@ -40,7 +40,8 @@ func TestRestoreRehearsal(t *testing.T) {
 		s := s.in(t)
 		s.write(rehearsal)
 		s.killedAt("end-operations", haRecover, restore...)
-		s.says(s.status(1, "-f", "cluster.yaml"), "--from-backup")
+		s.says(s.status(1, "-f", "cluster.yaml"), "found 1 problem", "--from-backup")
+		s.says(s.eject(3, guide[0], "--dry-run"), "--from-backup")
 		if r := s.haInit("--dry-run"); r.code != 3 {
 			t.Errorf("ha-init must refuse to skip the rest of the restore: exit code %d\n%s", r.code, r.stderr)
 		}

@@ -18,8 +18,9 @@ const exitNotExist = 44
 const readScript = shell.FileFunctions + `open_file "$1" || { [ -e "$real" ] || exit "$2"; fail "it isn't a regular file"; }
 cat <&3`
 
-// ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist. Like WriteFile
-// and Upload, it refuses to follow a symbolic link in a directory that other users can write.
+// ReadFile returns the content of a file. If the file doesn't exist, the error matches fs.ErrNotExist. A file of more
+// than MaxOutput bytes is an error. Like WriteFile and Upload, it refuses to follow a symbolic link in a directory that
+// other users can write.
 func (h *Conn) ReadFile(ctx context.Context, path string) ([]byte, error) {
 	if h.trace != nil {
 		h.trace(h.name, shell.Join([]string{"cat", path}))

@@ -8,19 +8,20 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// maxOutput limits the output of a command that we keep in memory. Otherwise, a host could use up all of it.
-const maxOutput = 16 << 20
+// MaxOutput is how many bytes of a command's output or of a file we keep in memory. Otherwise, a host could use up all
+// memory. Use Stream for anything whose size we don't control.
+const MaxOutput = 16 << 20
 
-var errTooLarge = fmt.Errorf("the output is larger than %d MiB", maxOutput>>20)
+var errTooLarge = fmt.Errorf("the output is larger than %d MiB", MaxOutput>>20)
 
-// collect is like Stream, but terminates the command if its output exceeds maxOutput.
+// collect is like Stream, but terminates the command if its output exceeds MaxOutput.
 func (h *Conn) collect(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	return h.Stream(ctx, command, stdin, &limitedWriter{w: stdout, exceeded: stop})
 }
 
-// limitedWriter passes on up to maxOutput bytes.
+// limitedWriter passes on up to MaxOutput bytes.
 type limitedWriter struct {
 	w        io.Writer
 	written  int
@@ -28,7 +29,7 @@ type limitedWriter struct {
 }
 
 func (l *limitedWriter) Write(p []byte) (int, error) {
-	if l.written += len(p); l.written > maxOutput {
+	if l.written += len(p); l.written > MaxOutput {
 		l.exceeded(errTooLarge)
 		return 0, errTooLarge
 	}

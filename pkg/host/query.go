@@ -143,7 +143,7 @@ func (s *queryShell) readAnswer() (a answer, err error) {
 // readPart returns the output up to the next mark.
 func (s *queryShell) readPart() ([]byte, error) {
 	var part []byte
-	for len(part) <= maxOutput+len(s.mark) {
+	for len(part) <= MaxOutput+len(s.mark) {
 		line, err := s.output.ReadSlice('\n')
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return nil, err

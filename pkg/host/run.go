@@ -64,7 +64,7 @@ func truncate(s string, length int) string {
 }
 
 // Output runs a shell command as root and returns its standard output without the final newline. If the exit code isn't
-// 0, it returns a *CommandError. If ctx ends or the output exceeds maxOutput, the command is terminated on the host.
+// 0, it returns a *CommandError. If ctx ends or the output exceeds MaxOutput, the command is terminated on the host.
 //
 // The command runs in `sh -c` with LC_ALL=C, umask 022, and the usual folders in PATH. Pass secrets through stdin,
 // because the command is visible in the host's process list and in sudo's log.

@@ -37,7 +37,7 @@ type Controller struct {
 	newcomer  bool       // it joins as a new member, with a token
 	member    uint64     // ID of its etcd member, from etcd or its files; 0 until then
 
-	borrowed []*config.UploadFile // that it needs from the members; set by CheckFiles
+	borrowed []*machine.SharedFile // that it needs from the members; set by CheckFiles
 
 	connect Connectors
 	api     lazy[*apiClient]

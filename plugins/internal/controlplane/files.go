@@ -80,8 +80,12 @@ func (m *Controller) findFiles(ctx context.Context, members []*machine.Machine, 
 			errs = append(errs, missingFileError(queue[i]))
 		case file != nil:
 			m.borrowed = append(m.borrowed, file)
+			text, err := file.Text(ctx)
+			if err != nil {
+				return err
+			}
 			var more []config.NeededFile
-			for _, match := range reference.FindAllStringSubmatch(file.Data, -1) {
+			for _, match := range reference.FindAllStringSubmatch(text, -1) {
 				same := func(f config.NeededFile) bool { return f.Path == match[1] }
 				if !slices.ContainsFunc(slices.Concat(queue, more), same) {
 					more = append(more, config.NeededFile{Path: match[1]})
@@ -157,7 +161,7 @@ func CopyFiles(title string, cp *ControlPlane) step.Step {
 			var lines []string
 			for _, m := range due() {
 				for _, file := range m.borrowed {
-					lines = append(lines, m.Name()+": file "+file.Dst)
+					lines = append(lines, m.Name()+": file "+file.Path)
 				}
 			}
 			return lines, nil
@@ -166,7 +170,7 @@ func CopyFiles(title string, cp *ControlPlane) step.Step {
 			return machine.Each(ctx, due(), cp.Parallel, func(ctx context.Context, m *Controller) error {
 				// After an interruption, a file only shows which others it needs while it's missing itself.
 				for _, file := range slices.Backward(m.borrowed) {
-					if err := m.PutFile(ctx, cp.Settings, file); err != nil {
+					if err := m.PutShared(ctx, cp.Settings, file); err != nil {
 						return err
 					}
 				}

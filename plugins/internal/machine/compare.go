@@ -87,6 +87,13 @@ type fileState struct {
 	fingerprint           string
 }
 
+// size returns the file's size in bytes, or 0 if the file is missing.
+func (s fileState) size() int64 {
+	digits, _, _ := strings.Cut(s.fingerprint, ":")
+	size, _ := strconv.ParseInt(digits, 10, 64)
+	return size
+}
+
 func (m *Machine) fileStates(ctx context.Context, paths ...string) ([]fileState, error) {
 	if len(paths) == 0 {
 		return nil, nil
@@ -111,7 +118,7 @@ type Copy struct {
 	Entry *config.UploadFile // only for this file
 
 	fingerprint string // empty for a URL
-	private     bool   // not every user can read the file that the host has now
+	hidden      bool   // the file that the host has now is large, or not every user can read it
 }
 
 func (c Copy) matches(s fileState) bool {
@@ -158,7 +165,7 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool
 	states, err := m.fileStates(ctx, Paths(all)...)
 	for i, s := range states {
 		if !all[i].matches(s) || upgrade && all[i].Entry.K0sVersion != "" {
-			all[i].private = s.fingerprint != "missing" && s.mode&0o004 == 0
+			all[i].hidden = s.fingerprint != "missing" && (s.mode&0o004 == 0 || s.size() > maxDiffSize)
 			changed = append(changed, all[i])
 		}
 	}
@@ -208,7 +215,7 @@ var mayBeSecret = regexp.MustCompile(`(?i)secret|passw|token|credential|key|auth
 func (m *Machine) Diff(ctx context.Context, c Copy) (string, error) {
 	hidden := c.Path + ": not shown, because it's large or may contain secrets"
 	dirMode, _ := strconv.ParseUint(cmp.Or(c.Entry.DirPerm, "0755"), 8, 32) // pkg/config rejects invalid values
-	if c.private || modeOf(c.Entry, 0o644)&0o004 == 0 || dirMode&0o001 == 0 {
+	if c.hidden || modeOf(c.Entry, 0o644)&0o004 == 0 || dirMode&0o001 == 0 {
 		return hidden, nil
 	}
 	after := []byte(c.Entry.Data)

@@ -90,10 +90,8 @@ func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 
 // PutFile copies the files of one entry to the host. They come from inline data, a URL, or this machine.
 func (m *Machine) PutFile(ctx context.Context, s *Settings, f *config.UploadFile) error {
-	if m.Entry.IsController() && (k0s.IsSystemUser(f.User) || k0s.IsSystemUser(f.Group)) {
-		if err := m.K0s.CreateUsers(ctx); err != nil {
-			return err
-		}
+	if err := m.createOwner(ctx, f); err != nil {
+		return err
 	}
 	mode := modeOf(f, 0o644)
 	switch {
@@ -121,26 +119,35 @@ func (m *Machine) PutFile(ctx context.Context, s *Settings, f *config.UploadFile
 		return err
 	}
 	for _, p := range list {
-		if err := m.putLocal(ctx, s, f, p); err != nil {
+		local, err := Measure(p.from)
+		if err != nil {
+			return fmt.Errorf("copying file %s: %w", p.to, err)
+		}
+		if err := m.put(ctx, s, f, local, p.to, p.mode); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// putLocal copies a file from this machine.
-func (m *Machine) putLocal(ctx context.Context, s *Settings, f *config.UploadFile, p placement) error {
-	local, err := Measure(p.from)
-	if err != nil {
-		return fmt.Errorf("copying file %s: %w", p.to, err)
+// createOwner creates k0s's users, if the entry's files belong to one of them.
+func (m *Machine) createOwner(ctx context.Context, f *config.UploadFile) error {
+	if m.Entry.IsController() && (k0s.IsSystemUser(f.User) || k0s.IsSystemUser(f.Group)) {
+		return m.K0s.CreateUsers(ctx)
 	}
-	if err := m.makeDir(ctx, f, p.to); err != nil {
+	return nil
+}
+
+// put copies a file to a path on the host, with the entry's owner. The mode only counts if the entry has no perm.
+func (m *Machine) put(ctx context.Context, s *Settings, f *config.UploadFile, content File, to string,
+	mode fs.FileMode) error {
+	if err := m.makeDir(ctx, f, to); err != nil {
 		return err
 	}
-	if _, err := s.Upload(ctx, m.Conn, m.Name(), local, p.to, modeOf(f, p.mode)); err != nil {
-		return fmt.Errorf("copying file %s: %w", p.to, err)
+	if _, err := s.Upload(ctx, m.Conn, m.Name(), content, to, modeOf(f, mode)); err != nil {
+		return fmt.Errorf("copying file %s: %w", to, err)
 	}
-	return m.own(ctx, f, p.to, local.SHA256, p.mode)
+	return m.own(ctx, f, to, content.SHA256, mode)
 }
 
 // modeOf returns the mode for creating a file, so that other users can't read it before own has set its final mode.

@@ -35,6 +35,10 @@ func TestFileCommandsFollowNoLinksOfOtherUsers(t *testing.T) {
 		{"mode", ownWrittenCommand(f, shared+"/download", sum, 0), true},
 		{"mode of a link", ownWrittenCommand(f, shared+"/link", sum, 0), false},
 		{"mode of another file", ownWrittenCommand(f, shared+"/hard", sum, 0), false},
+		{"measuring", shell.Script(measureScript, shared+"/download"), true},
+		{"measuring a link", shell.Script(measureScript, shared+"/link"), false},
+		{"streaming", shell.Script(streamScript, shared+"/download"), true},
+		{"streaming a link", shell.Script(streamScript, shared+"/link"), false},
 		{"comparison", shell.Script(fingerprintScript, shared+"/download").With("small", smallFile), true},
 		{"comparison of a link", shell.Script(fingerprintScript, shared+"/link").With("small", smallFile), false},
 	} {

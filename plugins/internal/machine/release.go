@@ -316,7 +316,8 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 	case originFile:
 		binary = r.files[m.Entry.K0sBinaryPath]
 	case originMember:
-		binary, err = r.donor(m).executable(ctx)
+		donor := r.donor(m)
+		binary, err = donor.Measure(ctx, donor.Facts.K0sPath)
 	case originCache:
 		line.Update("downloading k0s to this machine")
 		r.caching.Lock()
@@ -340,17 +341,4 @@ func (r *Release) fetch(ctx context.Context, s *Settings, m *Machine, to string)
 		return fmt.Errorf("installing k0s: %w", err)
 	}
 	return nil
-}
-
-// executable returns the host's k0s binary with its size and SHA-256.
-func (m *Machine) executable(ctx context.Context) (File, error) {
-	f := File{Path: m.Facts.K0sPath, on: m.Conn}
-	out, err := m.Conn.Output(ctx, shell.Format("wc -c <%[1]s && sha256sum <%[1]s", f.Path), nil)
-	if err == nil {
-		_, err = fmt.Sscan(out, &f.Size, &f.SHA256)
-	}
-	if err != nil {
-		return f, fmt.Errorf("reading %s on %s: %w", f.Path, m.Conn.Name(), err)
-	}
-	return f, nil
 }

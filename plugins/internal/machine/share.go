@@ -1,7 +1,6 @@
 package machine
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +42,35 @@ func (m *Machine) CheckOwners(ctx context.Context, files []*config.UploadFile) e
 	return errors.Join(errs...)
 }
 
+// SharedFile is a file on one host that other hosts get, with the same path, mode and owner. It can have any size.
+type SharedFile struct {
+	File
+	state fileState
+}
+
+// maxText is the size in bytes above which a file isn't a configuration file, but a program or a bundle.
+const maxText = 1 << 20
+
+// Text returns the file's content, or an empty string if the file is larger than 1 MiB.
+func (f *SharedFile) Text(ctx context.Context) (string, error) {
+	if f.Size > maxText {
+		return "", nil
+	}
+	content, err := f.on.ReadFile(ctx, f.Path)
+	return string(content), err
+}
+
+// PutShared streams a file from another host to this one.
+func (m *Machine) PutShared(ctx context.Context, s *Settings, f *SharedFile) error {
+	owner := &config.UploadFile{User: f.state.user, Group: f.state.group}
+	if err := m.createOwner(ctx, owner); err != nil {
+		return err
+	}
+	return m.put(ctx, s, owner, f.File, f.Path, f.state.mode.Perm())
+}
+
 // CommonFile returns a file that all of these hosts have, with the same content. Otherwise, it returns nil.
-func CommonFile(ctx context.Context, hosts []*Machine, path string) (*config.UploadFile, error) {
+func CommonFile(ctx context.Context, hosts []*Machine, path string) (*SharedFile, error) {
 	var all []fileState
 	for _, m := range hosts {
 		states, err := m.fileStates(ctx, path)
@@ -57,12 +83,9 @@ func CommonFile(ctx context.Context, hosts []*Machine, path string) (*config.Upl
 	if len(all) == 0 || slices.ContainsFunc(all, differs) {
 		return nil, nil //nolint:nilnil // there's none
 	}
-	content, err := hosts[0].Conn.ReadFile(ctx, path)
+	file, err := hosts[0].Measure(ctx, path)
 	if err != nil {
-		return nil, hosts[0].At(err)
+		return nil, err
 	}
-	return &config.UploadFile{
-		Name: path, Data: cmp.Or(string(content), "\n"), Dst: path,
-		Perm: fmt.Sprintf("%04o", all[0].mode.Perm()), User: all[0].user, Group: all[0].group,
-	}, nil
+	return &SharedFile{file, all[0]}, nil
 }

@@ -2,7 +2,6 @@ package machine_test
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"os"
@@ -338,13 +337,6 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 	w.Hosts["10.10.20.2"].State.Arch = "riscv64"
 	member := w.Hosts["10.10.1.2"]
 	member.State.K0sPath, member.Files[there] = there, "the member's k0s"
-	status := member.Answer
-	member.Answer = func(command string) (string, error) {
-		if strings.HasPrefix(command, "wc -c <"+there) {
-			return fmt.Sprintf("%d\n%x  -", len(member.Files[there]), sha256.Sum256([]byte(member.Files[there]))), nil
-		}
-		return status(command)
-	}
 	for _, address := range []string{"10.10.2.2", "10.10.20.2"} {
 		w.Hosts[address].Answer = func(command string) (string, error) {
 			if command == k0s.DefaultBinary+" version" {

@@ -37,6 +37,26 @@ func Measure(path string) (File, error) {
 	return File{Path: path, Size: size, SHA256: hex.EncodeToString(sum.Sum(nil))}, nil
 }
 
+// measureScript prints the size and SHA-256 of the file $1, or nothing if there's no such file.
+const measureScript = shell.FileFunctions + `open_file "$1" || exit 0; stat -L -c %s "$opened" && sha256sum <&3`
+
+// Measure returns a file on the host with its size and SHA-256. Settings.Upload streams such a file to another host,
+// which checks both. So the file can have any size. If the file doesn't exist, the error matches fs.ErrNotExist.
+func (m *Machine) Measure(ctx context.Context, path string) (File, error) {
+	f := File{Path: path, on: m.Conn}
+	out, err := m.Conn.Output(ctx, shell.Script(measureScript, path), nil)
+	if err == nil && out == "" {
+		err = fs.ErrNotExist
+	}
+	if err == nil {
+		_, err = fmt.Sscanf(out, "%d\n%64s", &f.Size, &f.SHA256)
+	}
+	if err != nil {
+		return File{}, fmt.Errorf("reading %s on %s: %w", path, m.Conn.Name(), err)
+	}
+	return f, nil
+}
+
 func (f File) open(ctx context.Context) (io.ReadCloser, error) {
 	if f.on == nil {
 		return os.Open(f.Path)
@@ -50,10 +70,13 @@ type remoteFile struct {
 	stop context.CancelFunc
 }
 
+// streamScript prints the file $1.
+const streamScript = shell.FileFunctions + `open_file "$1" || fail "$1 no longer exists"; cat <&3`
+
 func openRemote(ctx context.Context, conn Conn, path string) remoteFile {
 	ctx, stop := context.WithCancel(ctx)
 	read, write := io.Pipe()
-	go func() { write.CloseWithError(conn.Stream(ctx, shell.Exec("cat", "--", path), nil, write)) }()
+	go func() { write.CloseWithError(conn.Stream(ctx, shell.Script(streamScript, path), nil, write)) }()
 	return remoteFile{read, stop}
 }
 

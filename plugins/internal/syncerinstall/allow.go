@@ -1,10 +1,10 @@
 package syncerinstall
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"sync"
@@ -51,8 +51,7 @@ type allowance struct {
 // allowChanges is what has to change so that the syncer can send traffic to all servers, and run on the new hosts.
 type allowChanges struct {
 	policies map[*loadbalancer.HAProxyMachine][]byte
-	source   *machine.Machine   // a controller with the syncer's image; nil if there's none
-	digest   string             // SHA-256 of the image's archive
+	image    machine.File       // the image's archive on a controller, because this machine may not have it
 	hosts    []*machine.Machine // those without the image
 	lines    []string
 }
@@ -84,10 +83,10 @@ func (a allowance) changes(ctx context.Context) (allowChanges, error) {
 		return c, err
 	}
 	slices.Sort(c.lines)
-	if c.source, c.digest, err = a.findImage(ctx); err != nil || c.source == nil {
+	if c.image, err = a.findImage(ctx); err != nil || c.image.Path == "" {
 		return c, err
 	}
-	c.hosts, err = withoutImage(ctx, a.cp.Settings, machine.Working(a.joining), c.digest)
+	c.hosts, err = withoutImage(ctx, a.cp.Settings, machine.Working(a.joining), c.image.SHA256)
 	for _, m := range c.hosts {
 		c.lines = append(c.lines, m.Name()+": copy the syncer's image from a controller")
 	}
@@ -105,17 +104,18 @@ func outside(networks []netip.Prefix, servers []haproxy.BackendServer) []haproxy
 	return others
 }
 
-// findImage returns a controller that has the archive of the syncer's image, and the archive's SHA-256.
-func (a allowance) findImage(ctx context.Context) (source *machine.Machine, digest string, err error) {
+// findImage returns the archive of the syncer's image on a controller. If no controller has the archive, its path is
+// empty.
+func (a allowance) findImage(ctx context.Context) (machine.File, error) {
 	for _, m := range a.cp.Controllers() {
 		if slices.Contains(a.joining, m.Machine) || !m.Entry.RunsKubelet() {
 			continue
 		}
-		if digest, err = machine.Digest(ctx, m.Conn, imagePath(m.Machine)); err != nil || digest != "" {
-			return m.Machine, digest, m.At(err)
+		if image, err := m.Measure(ctx, imagePath(m.Machine)); !errors.Is(err, fs.ErrNotExist) {
+			return image, err
 		}
 	}
-	return nil, "", nil
+	return machine.File{}, nil
 }
 
 func (a allowance) apply(ctx context.Context) error {
@@ -130,22 +130,5 @@ func (a allowance) apply(ctx context.Context) error {
 		}
 		return h.WritePolicy(ctx, text)
 	})
-	return errors.Join(err, a.copyImage(ctx, c))
-}
-
-// copyImage copies the archive from a controller, because this machine may not have it.
-func (a allowance) copyImage(ctx context.Context, c allowChanges) error {
-	if len(c.hosts) == 0 {
-		return nil
-	}
-	content, err := c.source.Conn.ReadFile(ctx, imagePath(c.source))
-	if err != nil {
-		return err
-	}
-	return a.cp.EachHost(ctx, c.hosts, func(ctx context.Context, m *machine.Machine) error {
-		return importImage(ctx, m, func(to string) error {
-			_, err := m.Conn.Upload(ctx, bytes.NewReader(content), int64(len(content)), c.digest, to, 0o644, nil)
-			return err
-		})
-	})
+	return errors.Join(err, importImage(ctx, a.cp.Settings, c.hosts, c.image))
 }

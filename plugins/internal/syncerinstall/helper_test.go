@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -148,7 +149,8 @@ func TestAllow(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Files[lbhelper.DefaultPolicyPath] = string(text)
-	w.Hosts["10.10.0.2"].Files["/var/lib/k0s/images/ha-syncer.tar"] = "the image"
+	image := strings.Repeat("x", host.MaxOutput+1) // a release's archive is larger, too
+	w.Hosts["10.10.0.2"].Files["/var/lib/k0s/images/ha-syncer.tar"] = image
 	if lines, err := s.Detail(t.Context()); err != nil || len(lines) != 3 || !strings.Contains(lines[0], "10.10.2.2/32") || !strings.HasPrefix(lines[1], "cp2: ") {
 		t.Errorf("got %q, %v", lines, err)
 	}
@@ -160,8 +162,8 @@ func TestAllow(t *testing.T) {
 		t.Errorf("got networks %s, policy %+v", got, after)
 	}
 	for _, address := range []string{"10.10.1.2", "10.10.20.2"} {
-		if got := w.Hosts[address].Files["/var/lib/k0s/images/ha-syncer.tar"]; got != "the image" {
-			t.Errorf("got image %q on %s", got, address)
+		if got := w.Hosts[address].Files["/var/lib/k0s/images/ha-syncer.tar"]; got != image {
+			t.Errorf("got an image of %d bytes on %s", len(got), address)
 		}
 	}
 	if w.Hosts["10.10.2.2"].Has("/var/lib/k0s/images/ha-syncer.tar") {

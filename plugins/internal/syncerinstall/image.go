@@ -83,22 +83,24 @@ func imagePath(m *machine.Machine) string {
 	return path.Join(m.Entry.DataDirOrDefault(), "images", archiveName)
 }
 
-// importImage calls a function that copies the archive to the host. Then it imports the image if containerd is running.
-// k0s would also do that within seconds, but pods that start earlier would use the previous image.
-func importImage(ctx context.Context, m *machine.Machine, upload func(to string) error) error {
-	to := imagePath(m)
-	if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(to)), nil); err != nil {
-		return err
-	}
-	if err := upload(to); err != nil {
-		return err
-	}
-	_, err := m.Conn.Output(ctx, shell.Format("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io images "+
-		"import %s", cmp.Or(m.K0s.Binary, k0s.DefaultBinary), to), nil)
-	if err != nil {
-		return fmt.Errorf("importing the syncer's image: %w", err)
-	}
-	return nil
+// importImage copies the archive to the hosts. Then it imports the image where containerd is running. k0s would also do
+// that within seconds, but pods that start earlier would use the previous image.
+func importImage(ctx context.Context, s *machine.Settings, hosts []*machine.Machine, archive machine.File) error {
+	return s.EachHost(ctx, hosts, func(ctx context.Context, m *machine.Machine) error {
+		to := imagePath(m)
+		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(to)), nil); err != nil {
+			return err
+		}
+		if _, err := s.Upload(ctx, m.Conn, m.Name(), archive, to, 0o644); err != nil {
+			return err
+		}
+		_, err := m.Conn.Output(ctx, shell.Format("[ ! -S /run/k0s/containerd.sock ] || %s ctr --namespace k8s.io "+
+			"images import %s", cmp.Or(m.K0s.Binary, k0s.DefaultBinary), to), nil)
+		if err != nil {
+			return fmt.Errorf("importing the syncer's image: %w", err)
+		}
+		return nil
+	})
 }
 
 // withoutImage returns the hosts that run pods and don't have the archive with this SHA-256.

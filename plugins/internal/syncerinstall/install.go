@@ -285,7 +285,7 @@ func (s *Installation) install(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := s.uploadImage(ctx, c.hosts); err != nil {
+	if err := importImage(ctx, s.lb.Settings, c.hosts, s.archive.file); err != nil {
 		return err
 	}
 	if err := label(ctx, s.cp, c.unlabeled); err != nil {
@@ -295,16 +295,6 @@ func (s *Installation) install(ctx context.Context) error {
 		return err
 	}
 	return s.awaitPods(ctx, k)
-}
-
-// uploadImage copies the image's archive from this machine to the hosts and imports it.
-func (s *Installation) uploadImage(ctx context.Context, hosts []*machine.Machine) error {
-	return s.lb.EachHost(ctx, hosts, func(ctx context.Context, m *machine.Machine) error {
-		return importImage(ctx, m, func(to string) error {
-			_, err := s.lb.Upload(ctx, m.Conn, m.Name(), s.archive.file, to, 0o644)
-			return err
-		})
-	})
 }
 
 func (s *Installation) awaitPods(ctx context.Context, k *kube.Cluster) error {

@@ -246,7 +246,7 @@ func TestPodsRestartIfImageOrLoadBalancersChange(t *testing.T) {
 	if err != nil || len(hosts) != 3 || hosts[2].Name() != "w1" {
 		t.Errorf("got %d hosts without the image, %v", len(hosts), err)
 	}
-	if err := i.uploadImage(t.Context(), hosts[2:]); err != nil {
+	if err := importImage(t.Context(), i.lb.Settings, hosts[2:], i.archive.file); err != nil {
 		t.Fatal(err)
 	}
 	want := "run mkdir -p /var/lib/k0s/images\nupload /var/lib/k0s/images/ha-syncer.tar\nrun [ ! -S /run/k0s/containerd.sock ] || " +

@@ -106,7 +106,7 @@ func (h *Conn) Query(ctx context.Context, script shell.Command) (string, error) 
 }
 
 // Output runs a command.
-func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (string, error) {
+func (h *Conn) Output(_ context.Context, script shell.Command, _ io.Reader) (string, error) {
 	command := script.String()
 	if file, looks := strings.CutPrefix(command, "if [ -e "); looks {
 		file, _, _ = strings.Cut(file, " ]")
@@ -116,12 +116,18 @@ func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (s
 		return "no", nil
 	}
 	if strings.Contains(command, `readlink -f -- "$1" || echo`) {
-		return strings.Fields(command)[2], nil
+		return firstArgument(command), nil
 	}
 	if rest, looks := strings.CutPrefix(command, "[ ! -f "); looks {
 		file, _, _ := strings.Cut(rest, " ]")
-		if content, err := h.ReadFile(ctx, file); err == nil {
+		if content, err := h.content(file); err == nil {
 			return fmt.Sprintf("%x  -", sha256.Sum256(content)), nil
+		}
+		return "", nil
+	}
+	if strings.HasSuffix(command, `"$opened" && sha256sum <&3`) {
+		if content, err := h.content(firstArgument(command)); err == nil {
+			return fmt.Sprintf("%d\n%x  -", len(content), sha256.Sum256(content)), nil
 		}
 		return "", nil
 	}
@@ -143,6 +149,9 @@ func (h *Conn) Output(ctx context.Context, script shell.Command, _ io.Reader) (s
 	}
 	return "", h.Log("run %s", command)
 }
+
+// firstArgument returns $1 of a shell.Script.
+func firstArgument(script string) string { return strings.Trim(strings.Fields(script)[2], "'") }
 
 // resetScript matches the script around `k0s reset`. The log only has that command.
 var resetScript = regexp.MustCompile(`(?m)^set -- (\S+ reset.*)$`)
@@ -167,8 +176,16 @@ func (h *Conn) anyFileIn(folder string) string {
 	return ""
 }
 
-// ReadFile reads a file.
+// ReadFile reads a file. It has the same limit as a real connection.
 func (h *Conn) ReadFile(_ context.Context, path string) ([]byte, error) {
+	data, err := h.content(path)
+	if len(data) > host.MaxOutput {
+		return nil, fmt.Errorf("reading %s on %s: the output is too large", path, h.name)
+	}
+	return data, err
+}
+
+func (h *Conn) content(path string) ([]byte, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	data, found := h.Files[path]
@@ -194,25 +211,27 @@ func (h *Conn) Script(_ context.Context, script shell.Command) error { return h.
 
 // Stream streams a file, or the output of another command.
 func (h *Conn) Stream(ctx context.Context, command shell.Command, stdin io.Reader, stdout io.Writer) error {
-	file, reads := strings.CutPrefix(command.String(), "cat -- ")
-	if !reads {
+	if !strings.HasSuffix(command.String(), "cat <&3") {
 		out, err := h.Output(ctx, command, stdin)
 		if stdout != nil && err == nil {
 			_, err = io.WriteString(stdout, out)
 		}
 		return err
 	}
-	data, err := h.ReadFile(ctx, strings.Trim(file, "'"))
+	data, err := h.content(firstArgument(command.String()))
 	if err == nil {
 		_, err = stdout.Write(data)
 	}
 	return err
 }
 
-// Upload writes a file.
-func (h *Conn) Upload(_ context.Context, src io.Reader, size int64, _, path string, mode fs.FileMode,
+// Upload writes a file, if its content has this SHA-256.
+func (h *Conn) Upload(_ context.Context, src io.Reader, size int64, sum, path string, mode fs.FileMode,
 	_ func(int64)) (bool, error) {
 	data, err := io.ReadAll(io.LimitReader(src, size))
+	if got := fmt.Sprintf("%x", sha256.Sum256(data)); err == nil && got != sum {
+		err = fmt.Errorf("the SHA-256 of the received file is %s, expected %s", got, sum)
+	}
 	if err == nil {
 		err = h.Log("upload %s", path)
 	}

@@ -18,10 +18,12 @@ type NodeUpdate struct {
 	Host    *Update
 	Changes []Change // for people
 
-	former, wanted registration
+	// removed is what the Node had according to the API, and added is from the cluster file. Neither contains what the
+	// host says about its flags, because a worker could claim any label.
+	removed, added registration
 }
 
-// registration is the labels and taints in a host's flags.
+// registration is a set of labels and taints, such as those in a host's flags.
 type registration struct {
 	labels map[string]string
 	taints []corev1.Taint
@@ -49,12 +51,7 @@ func (d *Drift) CompareNodes(nodes []kube.Node) {
 		if n == nil || !u.Entry.RunsKubelet() {
 			continue
 		}
-		update := &NodeUpdate{
-			Name: n.Name, Host: u, former: registrationOf(u.Service.Args), wanted: registrationOf(u.Install.Args()),
-		}
-		node := &corev1.Node{Spec: corev1.NodeSpec{Taints: slices.Clone(n.Taints)}}
-		node.Labels = maps.Clone(n.Labels)
-		if update.Changes = update.Apply(node); len(update.Changes) > 0 {
+		if update := compareNode(u, *n); len(update.Changes) > 0 {
 			d.Nodes = append(d.Nodes, update)
 		}
 	}
@@ -67,51 +64,75 @@ var restrictedLabel = regexp.MustCompile(`(^|\.)node-(restriction|role)\.kuberne
 // Node, they could evict all pods.
 var startupTaint = regexp.MustCompile(`/(agent-not-ready|not-ready|unregistered|uninitialized)$`)
 
-// Apply changes a Node, and returns what it has changed. It only removes what the host's flags had until now, so the
+// compareNode returns what has to change on a host's Node. It only removes what the host's flags had until now, so the
 // labels and taints of others stay.
-func (u *NodeUpdate) Apply(n *corev1.Node) []Change {
+func compareNode(host *Update, n kube.Node) *NodeUpdate {
+	former, wanted := registrationOf(host.Service.Args), registrationOf(host.Install.Args())
+	removed, added := registrationOf(nil), registrationOf(nil)
 	var labels, taints []string
-	if n.Labels == nil {
-		n.Labels = map[string]string{}
-	}
 	for _, key := range slices.Sorted(maps.Keys(n.Labels)) {
-		former, wasSet := u.former.labels[key]
-		_, stays := u.wanted.labels[key]
-		if wasSet && !stays && former == n.Labels[key] && !restrictedLabel.MatchString(key) {
-			delete(n.Labels, key)
+		value, wasSet := former.labels[key]
+		_, stays := wanted.labels[key]
+		if wasSet && !stays && value == n.Labels[key] && !restrictedLabel.MatchString(key) {
+			removed.labels[key] = n.Labels[key]
 			labels = append(labels, "- "+key)
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(u.wanted.labels)) {
-		if current, found := n.Labels[key]; !found || current != u.wanted.labels[key] {
-			n.Labels[key] = u.wanted.labels[key]
-			labels = append(labels, "+ "+key+"="+u.Host.Entry.ShowFlag("labels", n.Labels[key]))
+	for _, key := range slices.Sorted(maps.Keys(wanted.labels)) {
+		current, found := n.Labels[key]
+		if found && current == wanted.labels[key] {
+			continue
 		}
+		if found {
+			removed.labels[key] = current
+		}
+		added.labels[key] = wanted.labels[key]
+		labels = append(labels, "+ "+key+"="+host.Entry.ShowFlag("labels", wanted.labels[key]))
 	}
-	n.Spec.Taints = slices.DeleteFunc(n.Spec.Taints, func(t corev1.Taint) bool {
-		replaced := slices.ContainsFunc(u.wanted.taints, func(wanted corev1.Taint) bool { return wanted.MatchTaint(&t) })
-		outdated := !hasTaint(u.wanted.taints, t) && (replaced || hasTaint(u.former.taints, t))
-		if outdated {
+	for _, t := range n.Taints {
+		if !hasTaint(wanted.taints, t) && (replaces(wanted.taints, t) || hasTaint(former.taints, t)) {
+			removed.taints = append(removed.taints, t)
 			taints = append(taints, "- "+t.Key+":"+string(t.Effect))
 		}
-		return outdated
-	})
-	for _, t := range u.wanted.taints {
-		if !hasTaint(n.Spec.Taints, t) && !startupTaint.MatchString(t.Key) {
-			n.Spec.Taints = append(n.Spec.Taints, t)
-			taints = append(taints, "+ "+u.Host.Entry.ShowFlag("taints", t.ToString()))
+	}
+	for _, t := range wanted.taints {
+		if !hasTaint(slices.Concat(n.Taints, added.taints), t) && !startupTaint.MatchString(t.Key) {
+			added.taints = append(added.taints, t)
+			taints = append(taints, "+ "+host.Entry.ShowFlag("taints", t.ToString()))
 		}
 	}
-	return append(changesOf("labels", labels), changesOf("taints", taints)...)
+	changes := append(changesOf("labels", labels), changesOf("taints", taints)...)
+	return &NodeUpdate{Name: n.Name, Host: host, Changes: changes, removed: removed, added: added}
+}
+
+// replaces reports whether the list has a taint with the same key and effect. A Node can only have one of them.
+func replaces(list []corev1.Taint, t corev1.Taint) bool {
+	return slices.ContainsFunc(list, func(other corev1.Taint) bool { return other.MatchTaint(&t) })
 }
 
 func hasTaint(list []corev1.Taint, t corev1.Taint) bool {
 	return slices.ContainsFunc(list, func(other corev1.Taint) bool { return other.MatchTaint(&t) && other.Value == t.Value })
 }
 
+// Apply makes the changes on a Node.
+func (u *NodeUpdate) Apply(n *corev1.Node) { exchange(n, u.removed, u.added) }
+
 // Revert reverts Apply, for a host that keeps its former flags.
-func (u *NodeUpdate) Revert(n *corev1.Node) {
-	(&NodeUpdate{Host: u.Host, former: u.wanted, wanted: u.former}).Apply(n)
+func (u *NodeUpdate) Revert(n *corev1.Node) { exchange(n, u.added, u.removed) }
+
+// exchange replaces some of a Node's labels and taints with others.
+func exchange(n *corev1.Node, from, to registration) {
+	if n.Labels == nil {
+		n.Labels = map[string]string{}
+	}
+	maps.DeleteFunc(n.Labels, func(key, value string) bool {
+		outdated, found := from.labels[key]
+		return found && value == outdated
+	})
+	maps.Copy(n.Labels, to.labels)
+	n.Spec.Taints = append(slices.DeleteFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+		return hasTaint(from.taints, t) || replaces(to.taints, t)
+	}), to.taints...)
 }
 
 // Evicts reports whether the Node gets a taint that evicts running pods.

@@ -8,6 +8,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -25,16 +27,54 @@ func TestApplyToNode(t *testing.T) {
 			"--labels=node-restriction.kubernetes.io/a=1",
 		},
 	} {
-		of := func(flags string) registration { return registrationOf(strings.Fields(flags)) }
-		u := &NodeUpdate{Host: &Update{Machine: &machine.Machine{Entry: &config.HostEntry{}}}, former: of(c.former), wanted: of(c.wanted)}
-		n := &corev1.Node{Spec: corev1.NodeSpec{Taints: of(c.node).taints}}
-		n.Labels = of(c.node).labels
-		u.Apply(n)
-		if got, want := fmt.Sprint(n.Labels, n.Spec.Taints), fmt.Sprint(of(c.want).labels, of(c.want).taints); got != want {
+		n := nodeWith(c.node)
+		for _, u := range compare(n, c.former, c.wanted) {
+			u.Apply(n)
+		}
+		if got, want := describeNode(n), describeNode(nodeWith(c.want)); got != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
-		if again := u.Apply(n); len(again) > 0 {
-			t.Errorf("%s: a second run changes %v", name, again)
+		if again := compare(n, c.former, c.wanted); len(again) > 0 {
+			t.Errorf("%s: a second run changes %v", name, again[0].Changes)
 		}
 	}
+}
+
+func TestRevertRestoresWhatTheNodeHad(t *testing.T) {
+	for name, c := range map[string]struct{ node, former, wanted string }{
+		"labels change":           {"--labels=a=1,b=2,theirs=3", "--labels=a=1,b=2", "--labels=a=2,c=3"},
+		"taints change":           {"--taints=t=1:NoSchedule,u:NoSchedule", "--taints=t=1:NoSchedule,u:NoSchedule", "--taints=t=2:NoSchedule"},
+		"someone else's value":    {"--labels=a=theirs", "--labels=a=1", "--labels=a=2"},
+		"a worker claims a label": {"", "--labels=" + kube.SyncerNodeLabel + "=true", "--labels=a=1"},
+		"a worker claims a value": {"--labels=zone=dmz", "--labels=zone=trusted", "--labels=a=1"},
+		"a worker claims a taint": {"--taints=t=1:NoSchedule", "--taints=t=2:NoSchedule,u:NoExecute", "--labels=a=1"},
+	} {
+		n := nodeWith(c.node)
+		u := compare(n, c.former, c.wanted)[0]
+		u.Apply(n)
+		u.Revert(n)
+		if got, want := describeNode(n), describeNode(nodeWith(c.node)); got != want {
+			t.Errorf("%s: got %s, want %s", name, got, want)
+		}
+	}
+}
+
+// nodeWith returns a Node with the labels and taints in k0s's flags.
+func nodeWith(flags string) *corev1.Node {
+	r := registrationOf(strings.Fields(flags))
+	n := &corev1.Node{Spec: corev1.NodeSpec{Taints: r.taints}}
+	n.Name, n.Labels = "w1", r.labels
+	return n
+}
+
+func describeNode(n *corev1.Node) string { return fmt.Sprint(n.Labels, n.Spec.Taints) }
+
+// compare returns the update of a worker's Node, if there's one.
+func compare(n *corev1.Node, former, wanted string) []*NodeUpdate {
+	d := &Drift{Workers: []*Update{{
+		Machine: &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: n.Name}},
+		Service: k0s.Service{Args: strings.Fields(former)}, Install: k0s.Install{Flags: strings.Fields(wanted)},
+	}}}
+	d.CompareNodes([]kube.Node{kube.NodeOf(n.DeepCopy())})
+	return d.Nodes
 }

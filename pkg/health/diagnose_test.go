@@ -239,7 +239,7 @@ func situations() []situation {
 			s.Objects.Nodes = []kube.Node{{Name: "cp2", Ready: true, DrainedBy: MaintenanceMark}}
 		}},
 		{"a kubelet is too old", VersionSkew, func(s healthy) {
-			s.Objects.Nodes = []kube.Node{{Name: "w1", Ready: true, Version: "v1.32.9+k0s"}, {Name: "w2", Ready: true, Version: "v1.33.0"}}
+			s.Objects.Nodes = []kube.Node{{Name: "w1", Ready: true, Version: "v1.34.9+k0s"}, {Name: "w2", Ready: true, Version: "v1.35.0"}}
 		}},
 		{"k0s.yaml is invalid", ConfigInvalid, func(s healthy) { s.Controllers[0].Config = refused; s.differ(0) }},
 		{"a disk is full", DiskFull, func(s healthy) { s.failEtcd(0); s.Controllers[0].Disk.Free = 0 }},

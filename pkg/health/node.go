@@ -92,10 +92,11 @@ func notReady(n kube.Node, selection Selection) Finding {
 		fix(byHand("Check that k0s runs there, and that the host can reach the API."))
 }
 
-// maxSkew is how many minor versions a kubelet may be older than the API server (Kubernetes, "Version Skew Policy").
-const maxSkew = 3
+// maxSkew is how many minor versions a worker may be older than the controllers. Kubernetes allows three, but k0s only
+// one (k0s v1.36.4, "Version skew policy").
+const maxSkew = 1
 
-// TooOld returns a finding for the Nodes whose kubelets can't work with the API servers of a k0s version.
+// TooOld returns a finding for the Nodes that k0s doesn't support with controllers of this version.
 func TooOld(nodes []kube.Node, api k0s.Version, selection Selection) Findings {
 	var findings Findings
 	for _, n := range nodes {

@@ -107,6 +107,7 @@ func check(ctx context.Context, op *operation.Operation,
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
 		problems = append(problems, cp.Check(op.Snapshot)...)
+		postponeNewWorkers(cp, op.Workers)
 	}
 	var syncer *syncerinstall.Installation
 	var changes string

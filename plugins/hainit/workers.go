@@ -91,3 +91,18 @@ func unlistedWorkers(ctx context.Context, cp *controlplane.ControlPlane, hosts [
 	}
 	return lines, nil
 }
+
+// postponeNewWorkers leaves out the new workers if they'd be newer than a controller, which k0s doesn't support. The run
+// still does everything else, because ha-update may need that.
+func postponeNewWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) {
+	older := machine.Filter(cp.Machines(), func(m *machine.Machine) bool {
+		return k0s.Older(m.ControllerVersion, cp.Version())
+	})
+	if len(older) == 0 {
+		return
+	}
+	for _, m := range machine.FilterNew(workers) {
+		cp.ContinueWithout(m, fmt.Errorf("it would get k0s %s, but %s still runs %s: finish the upgrade with `%s`",
+			cp.Version(), older[0].Name(), older[0].ControllerVersion, cp.Selection.Suggest("kubectl ha-update")))
+	}
+}

@@ -140,3 +140,20 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 		t.Errorf("got output: %s", got)
 	}
 }
+
+func TestNoWorkerJoinsThatIsNewerThanAController(t *testing.T) {
+	for version, joins := range map[string]bool{"v1.36.3+k0s.2": true, "v1.35.6+k0s.0": false} {
+		w, e := withoutAddress(t)
+		last := w.Hosts["10.10.2.2"]
+		answer := last.Answer
+		last.Answer = func(command string) (string, error) {
+			out, err := answer(command)
+			return strings.ReplaceAll(out, last.State.K0sVersion, version), err
+		}
+		op := operationtest.New(t, w, e, apiWith())
+		_, _, _ = check(t.Context(), op, kubeconfig{}) // other problems don't matter
+		if op.Workers[0].Works() != joins || (op.Failures() == nil) != joins {
+			t.Errorf("%s: the worker joins: %v, %v", version, op.Workers[0].Works(), op.Failures())
+		}
+	}
+}

@@ -56,8 +56,7 @@ func check(ctx context.Context, op *operation.Operation, drain operation.DrainFl
 
 // checkNodeVersions returns an error if a new version of the controllers is too new for a Node.
 func checkNodeVersions(op *operation.Operation, d *drift.Drift, to k0s.Version) error {
-	from, _ := k0s.ParseVersion(op.ControlPlane.Version())
-	return checkSkew(op.Snapshot.Objects.Nodes, upgraded(d.Hosts()), from, to, op.Options.Selection())
+	return checkSkew(op.Snapshot.Objects.Nodes, d.Controllers, to, op.Options.Selection())
 }
 
 // checkFiles returns an error if a controller would lack a file that its new k0s.yaml names.

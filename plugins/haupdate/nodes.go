@@ -41,7 +41,7 @@ func updateNodes(title string, cp *controlplane.ControlPlane, nodes []*drift.Nod
 		Skip:   step.SkipIfNone(func() []string { return lines }, "nothing has changed"),
 		Detail: fixed(lines),
 		Run: func(ctx context.Context) error {
-			return change(ctx, nodes, func(u *drift.NodeUpdate, n *corev1.Node) { u.Apply(n) })
+			return change(ctx, nodes, (*drift.NodeUpdate).Apply)
 		},
 		Undo: func(ctx context.Context) error {
 			kept := machine.Filter(nodes, func(u *drift.NodeUpdate) bool { return !u.Host.Applied })
@@ -69,20 +69,23 @@ func checkDrains(ctx context.Context, op *operation.Operation, workers []*drift.
 	}))
 }
 
-// checkSkew returns an error if the controllers' new version would be too new for Nodes that this run doesn't upgrade.
-// If a Node is too old already, an upgrade makes no difference.
-func checkSkew(nodes []kube.Node, upgrades []*drift.Update, from, to k0s.Version, selection health.Selection) error {
-	isUpgraded := map[string]bool{}
-	for _, u := range upgrades {
-		if own := u.OwnNode(nodes); own != nil && u.Works() {
-			isUpgraded[own.Name] = true
+// checkSkew returns an error if the controllers' new version would be too new for a Node. That includes the Nodes that
+// this run upgrades, because the controllers come first, and a worker's upgrade can fail. Once a controller has the new
+// minor version, there's no way back, so the run has to finish the upgrade.
+func checkSkew(nodes []kube.Node, controllers []*drift.Update, to k0s.Version, selection health.Selection) error {
+	var from k0s.Version
+	for _, u := range controllers {
+		if running, err := k0s.ParseVersion(u.Service.Version); err == nil && from.Before(running) {
+			from = running
 		}
 	}
-	left := machine.Filter(nodes, func(n kube.Node) bool {
-		return !isUpgraded[n.Name] && len(health.TooOld([]kube.Node{n}, from, selection)) == 0
-	})
-	if findings := health.TooOld(left, to, selection); len(findings) > 0 {
-		return fmt.Errorf("can't upgrade to %s yet: %w", to, findings[0])
+	tooOld := health.TooOld(nodes, to, selection)
+	if to.Minor <= from.Minor || len(tooOld) == 0 {
+		return nil
 	}
-	return nil
+	names := tooOld[0].Hosts
+	return fmt.Errorf("can't upgrade to %s yet, because k0s only supports workers that are one minor version behind, and "+
+		"%s would be further behind: remove hosts that you no longer need with `%s`. To upgrade the others first, power "+
+		"them on, list them in the cluster file, set its k0s back to %s, and run `%s`", to, health.List(names),
+		selection.Suggest("kubectl ha-eject "+names[0]), from, selection.Suggest(commandName))
 }

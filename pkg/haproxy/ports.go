@@ -4,13 +4,13 @@ import (
 	"context"
 	"encoding/binary"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // PortTakenError says that another program uses a port that HAProxy needs.
@@ -88,20 +88,14 @@ func overlaps(bind, listening netip.Addr) bool {
 		bind.IsValid() && bind.IsUnspecified() || listening.IsUnspecified() || bind == listening
 }
 
-// listening lists the host's listening TCP sockets.
+// listening lists the host's listening TCP sockets. The kernel's tables also have 150 bytes or more for each connection,
+// so the host filters them. Without IPv6, the second table is missing.
 func (b *Balancer) listening(ctx context.Context) ([]netip.AddrPort, error) {
-	var all []netip.AddrPort
-	for _, path := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		table, err := b.machine.ReadFile(ctx, path)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // no IPv6
-		}
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, parseListening(string(table))...)
+	table, err := b.machine.Output(ctx, shell.Script("grep -hs ' 0A ' /proc/net/tcp /proc/net/tcp6 || :"), nil)
+	if err != nil {
+		return nil, fmt.Errorf("listing the ports in use: %w", err)
 	}
-	return all, nil
+	return parseListening(table), nil
 }
 
 // parseListening parses /proc/net/tcp and tcp6: "sl local_address rem_address st ...". Addresses are hexadecimal words

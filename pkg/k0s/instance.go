@@ -151,7 +151,8 @@ func (n *Instance) DefaultConfig(ctx context.Context) ([]byte, error) {
 
 // ImportImages imports an image bundle. k0s does that by itself, but later, and doesn't say when it's done.
 func (n *Instance) ImportImages(ctx context.Context, bundle string) error {
-	if _, err := n.run(ctx, "ctr", "images", "import", bundle); err != nil {
+	// ctr lists all layers again whenever one of them makes progress. For a large bundle, that's too much to keep.
+	if err := n.Conn.Stream(ctx, shell.Exec(n.binary(), "ctr", "images", "import", bundle), nil, nil); err != nil {
 		return fmt.Errorf("importing the images: %w", err)
 	}
 	return nil

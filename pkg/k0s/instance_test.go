@@ -1,9 +1,13 @@
 package k0s
 
 import (
+	"context"
 	"errors"
+	"io"
 	"os"
 	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 func TestVersionOfTheBinary(t *testing.T) {
@@ -87,5 +91,24 @@ func TestHasEtcdData(t *testing.T) {
 	m := newMachine(t, map[string]answer{command: {err: errBroken}})
 	if _, err := (&Instance{Conn: m, DataDir: "/data"}).HasEtcdData(t.Context()); !errors.Is(err, errBroken) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// limitedMachine only keeps a short output of a command in memory.
+type limitedMachine struct{ *shellMachine }
+
+func (m limitedMachine) Output(ctx context.Context, command shell.Command, stdin io.Reader) (string, error) {
+	out, err := m.shellMachine.Output(ctx, command, stdin)
+	if len(out) > 1000 {
+		return "", errors.New("the output is too large")
+	}
+	return out, err
+}
+
+func TestImportWithALotOfProgressOutput(t *testing.T) {
+	m := newShellMachine(t)
+	m.write(DefaultBinary, "#!/bin/sh\nseq 1000\n", 0o755)
+	if err := (&Instance{Conn: limitedMachine{m}}).ImportImages(t.Context(), "bundle.tar"); err != nil {
+		t.Error(err)
 	}
 }

@@ -75,7 +75,7 @@ TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSync
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
-	@ARCHS=$$($(GO) env GOARCH) E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)|$(CORE_INCIDENTS)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
+	@E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)|$(CORE_INCIDENTS)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
 
 .PHONY: unit
 unit: ## Run the unit tests with the race detector

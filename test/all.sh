@@ -27,7 +27,8 @@ run() { # PRIORITY TARGET...
 for part in image k0s; do
     go run ./test/lab/labctl "$part" >"$logs/lab-$part.log" 2>&1 &
 done
-run 10 unit haproxy standin alerts &
+# TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
+run 10 image unit haproxy standin alerts &
 others=$!
 run 0 e2e
 failed=$?

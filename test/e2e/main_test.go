@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -21,6 +22,14 @@ var (
 	k0sKind       k0sbin.Kind
 	siteNumber    atomic.Int32
 )
+
+// makeImage runs `make image` once. It has a folder of its own, because `make test` runs that target at the same time.
+var makeImage = sync.OnceValue(func() error {
+	if out, err := exec.Command("make", "-C", "../..", "image", "BIN=bin/e2e", "TAG=e2e").CombinedOutput(); err != nil {
+		return fmt.Errorf("making the syncer's image: %w\n%s", err, out)
+	}
+	return nil
+})
 
 func TestMain(m *testing.M) {
 	var err error

@@ -16,7 +16,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,16 +44,18 @@ const haSyncer = "../../bin/ha-syncer"
 // helperPath is the path of the syncer's helper on the load balancer.
 const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
 
-// askForSyncer returns the line of a cluster file that enables the syncer. It builds the syncer's image first.
+// askForSyncer returns the line of a cluster file that enables the syncer.
 func (s *site) askForSyncer(more string) string {
 	s.t.Helper()
-	archive := s.path("ha-syncer.tar")
-	command := exec.Command("go", "run", "../../manifests/image", "-o", archive,
-		"-name", "ghcr.io/kubectl-ha/ha-syncer:e2e", "linux/"+runtime.GOARCH+"="+haSyncer)
-	if out, err := command.CombinedOutput(); err != nil {
-		s.t.Fatalf("making the image: %v\n%s", err, out)
-	}
-	return fmt.Sprintf("syncer: {enabled: true, imageArchive: %s%s}", archive, more)
+	return fmt.Sprintf("syncer: {enabled: true, imageArchive: %s%s}", s.syncerArchive(), more)
+}
+
+// syncerArchive builds the syncer's image as a release does, with all architectures, and returns the archive's path. Only
+// the first call takes long.
+func (s *site) syncerArchive() string {
+	s.t.Helper()
+	s.must(makeImage())
+	return absolute(s.t, "../../bin/e2e/ha-syncer.tar")
 }
 
 // syncerKey returns the syncer's SSH key, which ha-init created. It also writes the content of the syncer's Secret to files.
@@ -561,7 +562,8 @@ func (s *site) syncerFingerprint() string {
 // TestSyncer installs the syncer with two controllers, and runs it with exactly the permissions from the manifests.
 func TestSyncer(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, guide[0], guide[1], "haproxy:haproxy")
+	const joiner = "worker-1"
+	s := newSite(t, guide[0], guide[1], joiner, "haproxy:haproxy")
 	file := clusterFile{members: controllerWorker(guide[0], guide[1]), more: []string{s.askForSyncer("")}}
 	s.write(file)
 	keys := s.sh(loadBalancer, `mkdir -p /root/.ssh && printf '# of somebody\n\nssh-ed25519 AAAA anna' | tee /root/.ssh/authorized_keys; chmod 640 /root/.ssh/authorized_keys`)
@@ -683,6 +685,16 @@ func TestSyncer(t *testing.T) {
 			t.Errorf("got %s", got)
 		}
 		t.Run("pods", func(t *testing.T) { s.in(t).checkPods() })
+	})
+	t.Run("a host that joins gets the image", func(t *testing.T) {
+		s := s.in(t)
+		file.members = append(file.members, worker(joiner)...)
+		s.write(file)
+		s.haJoin(0)
+		const checksum = "sha256sum /var/lib/k0s/images/ha-syncer.tar"
+		if got, want := s.sh(joiner, checksum), s.sh(guide[0], checksum); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
 	})
 	t.Run("kubectl apply -k", func(t *testing.T) { s.in(t).checkOverlay("ops") })
 }

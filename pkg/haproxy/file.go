@@ -157,6 +157,25 @@ func (b *Balancer) Check(ctx context.Context, plan *Plan) error {
 	})
 }
 
+// CheckCanStart returns an error if HAProxy rejects the configuration that the host has now. A running HAProxy only
+// notices that at its next start.
+func (b *Balancer) CheckCanStart(ctx context.Context) error {
+	return b.locked(ctx, func() error {
+		if err := b.locate(ctx); err != nil {
+			return err
+		}
+		content, err := b.machine.ReadFile(ctx, b.config)
+		if err == nil {
+			err = b.Validate(ctx, content)
+		}
+		if invalid, ok := errors.AsType[*ValidationError](err); ok {
+			return fmt.Errorf("HAProxy wouldn't start again, because it rejects its configuration: %s: correct that",
+				invalid.Output)
+		}
+		return err
+	})
+}
+
 // Validated says whether content is the last one that passed Validate. Validation takes longer than everything else
 // that it takes to add or remove a server.
 func (b *Balancer) Validated(content []byte) bool { return sha256.Sum256(content) == b.valid }

@@ -80,7 +80,7 @@ func (o *Options) startMaintenance(ctx context.Context, op *operation.Operation)
 	}
 	problems = slices.Concat(problems, checkAlone(op, []*server{s}), machine.Problems(s.problem))
 	if len(problems) == 0 {
-		problems = machine.Problems(errors.Join(s.checkLeave(ctx), s.checkBoot(), s.check(ctx)))
+		problems = machine.Problems(errors.Join(s.checkLeave(ctx), s.checkBoot(ctx), s.check(ctx)))
 	}
 	if err := op.Preflight(ctx, problems); err != nil {
 		return err

@@ -140,7 +140,7 @@ func (r *reboot) prepare(ctx context.Context, s *server) (needed bool, err error
 	case r.hasRebooted(s) || r.isDone(s):
 		return false, r.finish(ctx, s)
 	}
-	if err := s.check(ctx); err != nil {
+	if err := s.run(ctx, cp, []step.Step{{Run: s.canStart}, {Run: s.check}}); err != nil {
 		return false, err
 	}
 	giveUp := func(cause error) error {
@@ -159,7 +159,7 @@ func (r *reboot) prepare(ctx context.Context, s *server) (needed bool, err error
 	case !needed:
 		return false, r.finish(ctx, s)
 	}
-	if err := s.run(ctx, cp, []step.Step{{Run: s.check}, {Run: s.release}}); err != nil {
+	if err := s.run(ctx, cp, []step.Step{{Run: s.canStart}, {Run: s.check}, {Run: s.release}}); err != nil {
 		return false, giveUp(err)
 	}
 	return true, nil

@@ -192,7 +192,7 @@ func (r *reboot) checkHosts(ctx context.Context, hosts []*server) []error {
 		if s.problem != nil || r.hasRebooted(s) || r.isDone(s) {
 			return s.problem
 		}
-		errs := []error{s.checkLeave(ctx), s.checkBoot()}
+		errs := []error{s.checkLeave(ctx), s.checkBoot(ctx)}
 		if s.facts.BootID == "" {
 			errs = append(errs, s.At(errors.New("it has no boot ID that shows a reboot: reboot it yourself")))
 		}

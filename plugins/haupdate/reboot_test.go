@@ -5,9 +5,17 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
 func TestNextBatch(t *testing.T) {
@@ -60,6 +68,42 @@ func TestResume(t *testing.T) {
 		got := resume(saved, c.flags.request(), now)
 		if len(got.Done) > 0 != c.continues || len(got.Begun) > 0 != c.continues {
 			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestLoadBalancerThatIsAWorkerIsDrained(t *testing.T) {
+	const balancer, worker = "10.10.4.10", "10.10.20.2"
+	for name, c := range map[string]struct {
+		address, bootID string // of the worker
+		same            bool
+	}{
+		"the same connection":     {balancer, "one", true},
+		"another address":         {worker, "one", true},
+		"a worker with that name": {worker, "two", false},
+	} {
+		w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, worker, c.address, 1))
+		w.ControlPlane(cp1, cp2, cp3)
+		w.JoinWorker(c.address, "https://"+balancer+":6443", machinetest.CA)
+		w.Hosts[balancer].State.BootID = "one"
+		w.Hosts[c.address].State.BootID, w.Hosts[c.address].State.Hostname = c.bootID, "lb1"
+		node := &corev1.Node{Status: corev1.NodeStatus{
+			Addresses:  []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: c.address}},
+			Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
+		}}
+		node.Name = "lb1"
+		client, dynamic := kubetest.New(node)
+		op := operationtest.New(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
+		s := balancerServers(t.Context(), op, operation.DrainFlags{})[0]
+		if err := s.run(t.Context(), op.ControlPlane, s.leave); err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		node, err := client.CoreV1().Nodes().Get(t.Context(), node.Name, metav1.GetOptions{})
+		if err != nil || node.Spec.Unschedulable != c.same {
+			t.Errorf("%s: cordoned: %v, %v", name, node.Spec.Unschedulable, err)
+		}
+		if workers := workerServers(t.Context(), op, operation.DrainFlags{}); (len(workers) == 0) != c.same {
+			t.Errorf("%s: the workers to reboot are %q", name, namesOf(workers))
 		}
 	}
 }

@@ -21,8 +21,8 @@ import (
 
 type action = func(context.Context) error
 
-// server is a controller, load balancer or worker that can be taken out of service. Its functions use the operation's
-// current connections, so they're void after Reconnect.
+// server is a controller, load balancer or worker that can be taken out of service. A load balancer that's also a worker
+// is one server. Its functions use the operation's current connections, so they're void after Reconnect.
 type server struct {
 	entry    config.Connection
 	name     string
@@ -35,12 +35,13 @@ type server struct {
 	busy     bool     // it's etcd's leader, or has the virtual address
 	optional bool     // a run can continue without it
 
-	check   action // refuses if the cluster can't do without it now
-	setMark func(ctx context.Context, k *kube.Cluster, by string) error
-	leave   []step.Step // move its clients and pods away; their Detail functions find what prevents that
-	release action      // runs last, right before a reboot or stop
-	stop    action
-	enter   []step.Step // start it if necessary, wait until it works, and give it work again
+	check    action // refuses if the cluster can't do without it now
+	canStart action // returns an error if its services would fail at their next start
+	setMark  func(ctx context.Context, k *kube.Cluster, by string) error
+	leave    []step.Step // move its clients and pods away; their Detail functions find what prevents that
+	release  action      // runs last, right before a reboot or stop
+	stop     action
+	enter    []step.Step // start it if necessary, wait until it works, and give it work again
 }
 
 // key identifies the host in the progress of a reboot.
@@ -64,9 +65,9 @@ func (s *server) noteMark(mark string) {
 
 func (s *server) addProblem(err error) { s.problem = cmp.Or(s.problem, s.At(err)) }
 
-// checkBoot returns an error if the host's services don't start by themselves.
-func (s *server) checkBoot() error {
-	var errs []error
+// checkBoot returns an error if the host's services wouldn't start by themselves.
+func (s *server) checkBoot(ctx context.Context) error {
+	errs := []error{s.canStart(ctx)}
 	for _, service := range s.services {
 		if slices.Contains(s.facts.Disabled, service) {
 			errs = append(errs, health.NotEnabled(health.Host{Name: s.name, InitSystem: s.facts.InitSystem}, service))
@@ -163,12 +164,8 @@ func controllerServers(_ context.Context, op *operation.Operation, drain operati
 
 func (s *server) addControllerSteps(op *operation.Operation, m *controlplane.Controller, flags operation.DrainFlags) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
-	s.check = func(ctx context.Context) error {
-		if err := m.CheckCanStart(ctx); err != nil {
-			return err
-		}
-		return cp.CheckOthers(ctx, m)
-	}
+	s.check = func(ctx context.Context) error { return cp.CheckOthers(ctx, m) }
+	s.canStart = m.CheckCanStart
 	if lb.Config.OnControllers && m.Facts.Services["keepalived"] == "active" {
 		s.services = append(s.services, "keepalived")
 	}
@@ -229,11 +226,16 @@ func (s *server) addNodeSteps(cp *controlplane.ControlPlane, m *machine.Machine,
 
 func workerServers(_ context.Context, op *operation.Operation, drain operation.DrainFlags) []*server {
 	var list []*server
+	balancers := slices.Concat(op.LoadBalancer.Hosts, op.LoadBalancer.Unreachable)
 	for _, m := range op.Workers {
+		if slices.ContainsFunc(balancers, func(h *loadbalancer.HAProxyMachine) bool { return isSameHost(h, m) }) {
+			continue // balancerServers lists it
+		}
 		s := &server{
 			entry: m.Entry.Conn, name: m.Entry.Conn.Address(), aliases: []string{m.Entry.Address()}, conn: m.Conn,
 			facts: m.Facts, problem: m.Problem, services: []string{m.ServiceName()},
-			optional: true, check: nothing, release: nothing, stop: m.Stop, enter: []step.Step{startK0s(m)},
+			optional: true, check: nothing, canStart: nothing, release: nothing, stop: m.Stop,
+			enter: []step.Step{startK0s(m)},
 		}
 		list = append(list, s)
 		n := m.OwnNode(op.Snapshot.Objects.Nodes)
@@ -249,7 +251,7 @@ func workerServers(_ context.Context, op *operation.Operation, drain operation.D
 	return list
 }
 
-func balancerServers(ctx context.Context, op *operation.Operation, _ operation.DrainFlags) []*server {
+func balancerServers(ctx context.Context, op *operation.Operation, drain operation.DrainFlags) []*server {
 	lb := op.LoadBalancer
 	var list []*server
 	for _, h := range slices.Concat(lb.Hosts, lb.Unreachable) {
@@ -264,14 +266,44 @@ func balancerServers(ctx context.Context, op *operation.Operation, _ operation.D
 			s.aliases, s.busy = append(s.aliases, h.Facts.Hostname), lb.Active(ctx, h)
 			s.addBalancerSteps(lb, h, op.ControlPlane.MemberServers)
 		}
+		for _, m := range op.Workers {
+			if isSameHost(h, m) {
+				s.addWorkerSteps(op, m, drain)
+			}
+		}
 		list = append(list, s)
 	}
 	return list
 }
 
+// isSameHost reports whether a load balancer is also a worker. If their entries have different connections, the boot ID
+// shows that. Unlike a name or an address, another host can't guess it. Only containers share it.
+func isSameHost(h *loadbalancer.HAProxyMachine, m *machine.Machine) bool {
+	return h.Entry.Conn.LeadsTo(m.Entry.Conn) || h.Facts != nil && m.Facts != nil && h.Facts.BootID != "" &&
+		h.Facts.BootID == m.Facts.BootID && h.Facts.Hostname == m.Facts.Hostname
+}
+
+// addWorkerSteps adds the steps of a worker to those of a load balancer. HAProxy starts before k0s, which may need it.
+func (s *server) addWorkerSteps(op *operation.Operation, m *machine.Machine, drain operation.DrainFlags) {
+	s.addProblem(m.Problem)
+	n := m.OwnNode(op.Snapshot.Objects.Nodes)
+	if n == nil { // so it has no pods
+		return
+	}
+	s.aliases, s.services = append(s.aliases, n.Name, m.Entry.Conn.Address()), append(s.services, m.ServiceName())
+	s.noteMark(cmp.Or(s.mark, n.DrainedBy))
+	markBalancer := s.setMark
+	s.setMark = func(ctx context.Context, k *kube.Cluster, by string) error {
+		return errors.Join(markBalancer(ctx, k, by), k.MarkNode(ctx, n.Name, by))
+	}
+	s.stop, s.enter = m.Stop, append(s.enter, startK0s(m))
+	s.addNodeSteps(op.ControlPlane, m, *n, drain)
+}
+
 func (s *server) addBalancerSteps(lb *loadbalancer.LoadBalancer, h *loadbalancer.HAProxyMachine,
 	servers loadbalancer.Servers) {
 	s.check = func(ctx context.Context) error { return lb.CheckOthers(ctx, h, servers) }
+	s.canStart = func(ctx context.Context) error { return lb.CheckCanStart(ctx, h) }
 	handOver := func(ctx context.Context) error { return lb.HandOver(ctx, h) }
 	s.leave = []step.Step{{Title: "moving its clients", Run: handOver}}
 	s.release = handOver // an upgrade of its package may have started keepalived again

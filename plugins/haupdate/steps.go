@@ -49,7 +49,7 @@ func startMaintenanceSteps(cp *controlplane.ControlPlane, s *server) []step.Step
 	takeOut := func(ctx context.Context) error { return s.takeOut(ctx, cp, health.MaintenanceMark) }
 	putBack := func(ctx context.Context) error { return s.putBack(ctx, cp) }
 	stop := func(ctx context.Context) error {
-		return s.run(ctx, cp, []step.Step{{Run: s.check}, {Run: s.release}, {Run: s.stop}})
+		return s.run(ctx, cp, []step.Step{{Run: s.canStart}, {Run: s.check}, {Run: s.release}, {Run: s.stop}})
 	}
 	return []step.Step{
 		{ID: "check-others", Title: "Check the other hosts", Run: s.check, ReadOnly: true},

@@ -116,6 +116,41 @@ func TestReboot(t *testing.T) {
 	})
 }
 
+// TestRebootSharedHost reboots a host that's both the load balancer and a worker.
+func TestRebootSharedHost(t *testing.T) {
+	s := newSite(t, guide[0], loadBalancer+":k0s")
+	s.write(clusterFile{members: append(controller(guide[0]), worker(loadBalancer)...)})
+	s.mustInit()
+	run := func(name string, f func(s *site)) { t.Run(name, func(t *testing.T) { f(s.in(t)) }) }
+	const isCordoned = "k0s kubectl get node " + loadBalancer + " | grep SchedulingDisabled"
+	const spoil, repair = "echo nonsense >>" + haproxyConfig, "sed -i /^nonsense/d " + haproxyConfig
+
+	run("HAProxy wouldn't start", func(s *site) {
+		defer s.sh(loadBalancer, repair)
+		s.sh(loadBalancer, spoil)
+		s.says(s.update(3, "--reboot", "--dry-run"), "nonsense")
+		s.says(s.update(3, "--start-maintenance", loadBalancer), "nonsense")
+		s.sh(loadBalancer, repair)
+		s.reboots(nil, func() { s.says(s.update(1, "--reboot", "--run", spoil, loadBalancer), "nonsense") })
+		s.checkSchedulable()
+	})
+	run("one reboot with a drain", func(s *site) {
+		s.reboots([]string{guide[0], loadBalancer}, func() {
+			s.killedAt("reboot-load-balancers: rebooting", haUpdate, "--yes", "--reboot")
+			s.sh(guide[0], isCordoned)
+			s.update(0, "--reboot")
+		})
+		s.checkSchedulable()
+	})
+	run("maintenance", func(s *site) {
+		s.update(0, "--start-maintenance", s.lbAddress())
+		s.sh(guide[0], isCordoned)
+		s.update(0, "--end-maintenance", loadBalancer)
+		s.checkSchedulable()
+		s.checkUpdated()
+	})
+}
+
 // TestRebootBastion reboots a single controller, and the load balancer through which SSH reaches it.
 func TestRebootBastion(t *testing.T) {
 	name := guide[0]

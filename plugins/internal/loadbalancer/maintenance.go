@@ -36,6 +36,11 @@ func (lb *LoadBalancer) Services() []string {
 	return []string{"haproxy"}
 }
 
+// CheckCanStart returns an error if a host's HAProxy wouldn't start again with its configuration.
+func (lb *LoadBalancer) CheckCanStart(ctx context.Context, h *HAProxyMachine) error {
+	return h.At(lb.client(h, h.certified).CheckCanStart(ctx))
+}
+
 // CheckOthers returns a cli.RefusedError unless another host can serve the clients of this one, or there's no other.
 func (lb *LoadBalancer) CheckOthers(ctx context.Context, h *HAProxyMachine, servers Servers) error {
 	var problems []error

@@ -84,8 +84,8 @@ func checkSkew(nodes []kube.Node, controllers []*drift.Update, to k0s.Version, s
 		return nil
 	}
 	names := tooOld[0].Hosts
-	return fmt.Errorf("can't upgrade to %s yet, because k0s only supports workers that are one minor version behind, and "+
-		"%s would be further behind: remove hosts that you no longer need with `%s`. To upgrade the others first, power "+
-		"them on, list them in the cluster file, set its k0s back to %s, and run `%s`", to, health.List(names),
-		selection.Suggest("kubectl ha-eject "+names[0]), from, selection.Suggest(commandName))
+	return fmt.Errorf("can't upgrade to %s yet: %s would be more than one minor version behind, which k0s doesn't support\n"+
+		"If you no longer need such a host, remove it: `%s`\n"+
+		"Otherwise, power it on, and make sure that it's in the cluster file. Set k0s back to %s in that file, and run `%s`",
+		to, health.List(names), selection.Suggest("kubectl ha-eject "+names[0]), from, selection.Suggest(commandName))
 }

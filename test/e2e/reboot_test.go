@@ -118,7 +118,7 @@ func TestReboot(t *testing.T) {
 
 // TestRebootSharedHost reboots a host that's both the load balancer and a worker.
 func TestRebootSharedHost(t *testing.T) {
-	s := newSite(t, guide[0], loadBalancer+":k0s")
+	s := newSite(t, guide[0], loadBalancer)
 	s.write(clusterFile{members: append(controller(guide[0]), worker(loadBalancer)...)})
 	s.mustInit()
 	run := func(name string, f func(s *site)) { t.Run(name, func(t *testing.T) { f(s.in(t)) }) }

@@ -132,6 +132,8 @@ func TestRebootSharedHost(t *testing.T) {
 		s.says(s.update(3, "--start-maintenance", loadBalancer), "nonsense")
 		s.sh(loadBalancer, repair)
 		s.reboots(nil, func() { s.says(s.update(1, "--reboot", "--run", spoil, loadBalancer), "nonsense") })
+		s.sh(loadBalancer, repair)
+		s.update(0, "--end-maintenance", loadBalancer)
 		s.checkSchedulable()
 	})
 	run("one reboot with a drain", func(s *site) {

@@ -123,7 +123,8 @@ func TestRebootSharedHost(t *testing.T) {
 	s.mustInit()
 	run := func(name string, f func(s *site)) { t.Run(name, func(t *testing.T) { f(s.in(t)) }) }
 	const isCordoned = "k0s kubectl get node " + loadBalancer + " | grep SchedulingDisabled"
-	const spoil, repair = "echo nonsense >>" + haproxyConfig, "sed -i /^nonsense/d " + haproxyConfig
+	// The line is outside of the managed block, so only HAProxy can tell that it's invalid.
+	const spoil, repair = "sed -i '/^global/a nonsense' " + haproxyConfig, "sed -i /^nonsense/d " + haproxyConfig
 
 	run("HAProxy wouldn't start", func(s *site) {
 		defer s.sh(loadBalancer, repair)

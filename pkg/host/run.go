@@ -141,9 +141,9 @@ func (h *Conn) run(ctx context.Context, command string, stdin io.Reader, stdout 
 	return h.execute(ctx, command, stdin, stdout, cancel, func() { <-h.sessions })
 }
 
-// withoutFunctions removes shell.FileFunctions from a command, because they would only clutter traces and errors.
+// withoutFunctions removes pkg/shell's functions from a command, because they would only clutter traces and errors.
 func withoutFunctions(command string) string {
-	return strings.Replace(command, shell.FileFunctions, "", 1)
+	return strings.Replace(strings.Replace(command, shell.RemoveFunctions, "", 1), shell.FileFunctions, "", 1)
 }
 
 // execute runs a command. It calls ended when the command's session has ended, which can be later than it returns.

@@ -149,7 +149,7 @@ func RemoveFiles(title string, lb *LoadBalancer) step.Step {
 			return machine.Removals(found), err
 		},
 		Run: func(ctx context.Context, h *HAProxyMachine) error {
-			_, err := h.Conn.Output(ctx, shell.Format("rm -rf -- %s", files), nil)
+			_, err := h.Conn.Output(ctx, shell.Remove(files...), nil)
 			return err
 		},
 	}.Step("remove-certificate", title, lb.Settings))

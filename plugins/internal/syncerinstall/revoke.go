@@ -31,7 +31,7 @@ func Revoke(title string, lb *loadbalancer.LoadBalancer) step.Step {
 		Run: func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
 			err := removeKeys(ctx, h, lb.Config.Syncer.User)
 			if err == nil {
-				_, err = h.Conn.Output(ctx, shell.Format("rm -rf -- %s", files), nil)
+				_, err = h.Conn.Output(ctx, shell.Remove(files...), nil)
 			}
 			return err
 		},

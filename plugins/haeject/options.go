@@ -133,6 +133,9 @@ func (o *Options) Run(ctx context.Context) error {
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return l.confirm(ctx, op.ControlPlane, confirmer)
 	}
+	if l.node != nil {
+		op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, l.node.Name)
+	}
 	list := steps(op, l)
 	if o.ReplacedBy != nil {
 		list = l.withJoin(op, list)

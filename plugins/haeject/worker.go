@@ -44,6 +44,9 @@ func (o *Options) removeWorker(ctx context.Context, op *operation.Operation, unk
 	if err := op.Preflight(ctx, w.check(ctx, op.ControlPlane)); err != nil {
 		return err
 	}
+	if w.node != nil {
+		op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, w.node.Name)
+	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
 			fmt.Fprintf(confirmer.Out, "Remove the worker %s:\n%s\n", w.name(),

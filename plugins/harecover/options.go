@@ -103,6 +103,7 @@ func (o *Options) recover(ctx context.Context) error {
 		return err
 	}
 	r.findings = d.describe(ctx, op.ControlPlane, o.now())
+	op.ControlPlane.WarnOfVolumes(ctx, r.survivor, machine.KubeletNames(controlplane.Machines(r.stale()))...)
 	r.assignParts(op.ControlPlane)
 	connector := o.Connector(op.Settings.Report)
 	connector.Timeout = time.Second

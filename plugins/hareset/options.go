@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -52,6 +53,7 @@ func (o *Options) Run(ctx context.Context) error {
 	for _, text := range r.warnings() {
 		op.Settings.Report.Warn(text)
 	}
+	op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, machine.KubeletNames(r.hosts())...)
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
 		if o.DeleteCluster != "" {
 			return nil

@@ -32,6 +32,17 @@ func (m *Machine) KubeletName() string {
 	return cmp.Or(service.NodeName(), m.Name())
 }
 
+// KubeletNames returns the KubeletName of each host that runs a kubelet.
+func KubeletNames(hosts []*Machine) []string {
+	var names []string
+	for _, m := range hosts {
+		if m.Entry.RunsKubelet() {
+			names = append(names, m.KubeletName())
+		}
+	}
+	return names
+}
+
 // OwnNode returns the Node that a command may drain, label or delete on behalf of the host, or nil. The host may be
 // unreachable. Unlike with Node, a worker can't make the result another host's Node.
 func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {

@@ -32,6 +32,15 @@ func walk(visit func(p plugin, command *cobra.Command, args []string)) {
 	}
 }
 
+// walkConnecting is like walk, without the command that only prints a script.
+func walkConnecting(visit func(p plugin, command *cobra.Command, args []string)) {
+	walk(func(p plugin, command *cobra.Command, args []string) {
+		if command.CommandPath() != "kubectl ha-reset script" {
+			visit(p, command, args)
+		}
+	})
+}
+
 func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 	type use struct{ command, meaning string }
 	first := map[string]use{}
@@ -40,6 +49,9 @@ func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 			description := flag.Usage
 			if flag.Name == "output" { // the formats differ
 				description, _, _ = strings.Cut(description, ":")
+			}
+			if flag.Name == "data-dir" { // `kubectl ha-reset script` has no other source for it
+				description, _, _ = strings.Cut(description, ",")
 			}
 			meaning := fmt.Sprintf("-%s --%s %s[=%s] %q", flag.Shorthand, flag.Name, flag.Value.Type(), flag.NoOptDefVal,
 				description)
@@ -61,7 +73,7 @@ func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 
 func TestAllCommandsReachHostsInTheSameWay(t *testing.T) {
 	shared := strings.Fields("filename lb kubeconfig ssh-key ssh-user ssh-port ssh-config request-timeout verbose")
-	walk(func(_ plugin, command *cobra.Command, _ []string) {
+	walkConnecting(func(_ plugin, command *cobra.Command, _ []string) {
 		for _, name := range shared {
 			if command.Flag(name) == nil {
 				t.Errorf("%s has no --%s", command.CommandPath(), name)
@@ -75,7 +87,7 @@ func TestCommandsAcceptTheFlagsThatWeSuggest(t *testing.T) {
 	for _, name := range strings.Fields("kubeconfig context cluster user data-dir ssh-key ssh-user ssh-port ssh-config") {
 		selection.Flags = append(selection.Flags, "--"+name, "1")
 	}
-	walk(func(p plugin, command *cobra.Command, args []string) {
+	walkConnecting(func(p plugin, command *cobra.Command, args []string) {
 		line := selection.Command(p.name, args...)
 		if err := command.ParseFlags(line[2+len(args):]); err != nil {
 			t.Errorf("%s: %v", line, err)
@@ -97,7 +109,7 @@ func TestHelpFitsAndHasTheUsersSpelling(t *testing.T) {
 		} {
 			line := slices.Concat(start, args, []string{"--help"})
 			streams, _, out, _ := genericiooptions.NewTestIOStreams()
-			if code := Main(line, streams); code != cli.ExitDone || !strings.Contains(out.String(), "\nSSH flags:\n") {
+			if code := Main(line, streams); code != cli.ExitDone || !strings.Contains(out.String(), "\nCluster flags:\n") {
 				t.Errorf("%s: exit code %d, and the flags must be grouped:\n%s", line, code, out)
 			}
 			for text := range strings.SplitSeq(out.String(), "\n") {

@@ -151,10 +151,10 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 
 // backupScript runs a `k0s backup` command. k0s writes etcd's snapshot to a temporary folder first, and leaves it there
 // if it's terminated.
-const backupScript = `temp=$(mktemp -d) || exit 1
-trap 'rm -rf "$temp"' EXIT
+const backupScript = shell.RemoveFunctions + `temp=$(mktemp -d) || exit 1
+trap 'remove "$temp"' EXIT
 trap 'exit 1' HUP INT TERM
-TMPDIR=$temp %s`
+TMPDIR=$temp "$@"`
 
 func (n *Instance) backupCommand() []string {
 	return n.inDataDir([]string{n.binary(), "backup", "--save-path", "-"})
@@ -178,7 +178,7 @@ func (n *Instance) Backup(ctx context.Context, cluster string, out io.Writer) (B
 	}()
 	both := io.MultiWriter(out, copying)
 	if _, err = both.Write(start); err == nil {
-		err = n.Conn.Stream(ctx, shell.Format(backupScript, n.backupCommand()), nil, both)
+		err = n.Conn.Stream(ctx, shell.Script(backupScript, n.backupCommand()...), nil, both)
 	}
 	_ = copying.Close() // it never returns an error
 	<-read

@@ -5,7 +5,6 @@ set -eu
 umask 077
 . /etc/k0s/kubectl-ha.schedule
 folder=/var/lib/kubectl-ha/backups
-part=$folder/.part
 host=$(uname -n | tr '[:upper:]' '[:lower:]')
 now=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 
@@ -17,15 +16,14 @@ annotate() { "$K0S" kubectl --data-dir "$DATA_DIR" annotate etcdmember "$host" -
 # If there's no backup, the cluster still has to know that there should be one.
 finish() {
 	[ $? = 0 ] || annotate "kubectl-ha.io/backup-interval=$EVERY" || :
-	rm -rf "$part"
+	discard "$folder/.part-"
 }
 trap finish EXIT
 trap 'exit 1' HUP INT TERM
 
 mkdir -p "$folder"
 chmod 700 "${folder%/*}" "$folder"
-rm -rf "$part"
-mkdir "$part"
+scratch "$folder/.part-"
 
 # After a reboot, k0s may still be starting.
 tries=30
@@ -62,22 +60,21 @@ size=$(($(wc -c <"$snapshot") - 32))
 
 file=$folder/k0s-backup-$host-$(echo "$now" | tr -d ':-').tar.gz
 sync
-mv "$new" "$file"
+place "$new" "$file"
 echo "wrote $file"
 
 key=$(grep encryption-provider-config /etc/k0s/k0s.yaml | named_files | tail -n 1)
 [ -z "$key" ] || cut -d ' ' -f 6- "$part/kubectl-ha.txt" | grep -qxF "$key" ||
 	fail "the backup lacks the encryption key $key: copy that file from another controller"
 
-# Delete the oldest backups, but never the new one, whatever its time is.
-ls -t "$folder"/k0s-backup-*.tar.gz | grep -vxF "$file" | tail -n "+$KEEP" | while read -r old; do
-	rm -f "$old"
+# Delete this host's oldest backups, but never the new one, whatever its time is.
+ls -t $(own "$folder/k0s-backup-") | grep -vxF "$file" | tail -n "+$KEEP" | while read -r old; do
+	discard "$old"
 	echo "deleted $old"
 done
 
 # The copy command runs in an empty folder, which is deleted afterwards.
-rm -rf "$part"
-mkdir "$part"
+scratch "$folder/.part-"
 cd "$part"
 if [ -n "$COPY_COMMAND" ]; then
 	BACKUP=$file sh -c "$COPY_COMMAND" || fail "the copy command failed for $file"

@@ -69,7 +69,7 @@ func (n *Instance) former(ctx context.Context, action, service string, files []s
 		units + service + ".service", units + service + dropIn, units + service + k0sctlDropIn, // systemd
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
-	text := shell.FileFunctions + formerChecks + formerScript
+	text := shell.RemoveFunctions + formerChecks + formerScript
 	script := shell.Trusted(text, append([]string{action, service}, saved...)...) //nolint:forbidigo // an embedded script
 	return n.Conn.Output(ctx, script.With("binary", n.binary()).With("data", n.dataDir()), nil)
 }

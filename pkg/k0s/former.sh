@@ -1,5 +1,5 @@
 # Arguments: keep|restore|drop SERVICE FILE...
-# It needs shell.FileFunctions and formerChecks.
+# It needs shell.RemoveFunctions and formerChecks.
 set -e
 action=$1 service=$2
 shift 2
@@ -34,7 +34,7 @@ keep)
 		save "$dir" "$@"
 		exit
 	fi
-	rm -rf "$dir" "$dir.part"
+	remove "$dir" "$dir.part"
 	{
 		echo "etcd $(etcd_version)"
 		identify "$binary"
@@ -79,8 +79,8 @@ restore)
 	fi
 	;;
 drop)
-	rm -rf "$dir.part"
+	remove "$dir.part"
 	[ ! -d "$dir" ] || mv "$dir" "$dir.part"
-	rm -rf "$dir.part" "$binary.former" "$marker"
+	remove "$dir.part" "$binary.former" "$marker"
 	;;
 esac

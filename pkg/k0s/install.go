@@ -97,35 +97,3 @@ func (n *Instance) Start(ctx context.Context) error {
 	}
 	return nil
 }
-
-// reset runs its arguments, and keeps etcd's own disk in place. k0s would delete a link to it, or unmount it, and leave
-// the data there (k0s v1.36.3, pkg/cleanup/directories.go). A new member's data would then vanish at the next boot.
-const reset = `etcd=${member%/*} held=/run/kubectl-ha/etcd-disk link=
-if [ -L "$etcd" ]; then
-	link=$(readlink "$etcd")
-elif mountpoint -q "$etcd"; then
-	mkdir -p $held && mount --bind "$etcd" $held || exit 1
-fi
-"$@" 9>&-
-code=$?
-if [ -n "$link" ] && [ ! -L "$etcd" ]; then
-	mkdir -p "${etcd%/*}" && ln -s "$link" "$etcd" && { [ -e "$etcd" ] || rm "$etcd"; } || exit 1
-elif mountpoint -q $held; then
-	mountpoint -q "$etcd" || { mkdir -p "$etcd" && mount --bind $held "$etcd"; } && umount $held || exit 1
-fi
-[ $code = 0 ] || exit $code
-rm -rf "$member"`
-
-// Reset runs `k0s reset`, which deletes k0s's data but not the k0s binary. k0s must be stopped. If the connection
-// breaks, the reset continues on the host. The next call then waits for it, because two resets at the same time
-// interfere.
-func (n *Instance) Reset(ctx context.Context) error {
-	args := []string{n.binary(), "reset"}
-	if n.KubeletRootDir != "" {
-		args = append(args, "--kubelet-root-dir", n.KubeletRootDir)
-	}
-	if _, err := n.withData(ctx, shell.Script(reset, n.inDataDir(args)...), nil); err != nil {
-		return fmt.Errorf("resetting k0s: %w", err)
-	}
-	return nil
-}

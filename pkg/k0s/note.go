@@ -77,9 +77,15 @@ trap 'exit 1' HUP INT TERM PIPE
 pid=
 `
 
-// withData runs a script that has etcd's data to itself. The variable member is the folder with that data.
+// lockedData returns a script that has etcd's data to itself. The variable member is the folder with that data.
+// The script can use writtenFunctions.
+func (n *Instance) lockedData(script shell.Command) shell.Command {
+	return shell.Format("%s%s", shell.Script(writtenFunctions+lockData), script).With("member", n.memberDir())
+}
+
+// withData runs a script like lockedData describes.
 func (n *Instance) withData(ctx context.Context, script shell.Command, stdin io.Reader) (string, error) {
-	return n.Conn.Output(ctx, shell.Format("%s%s", shell.Script(lockData), script).With("member", n.memberDir()), stdin)
+	return n.Conn.Output(ctx, n.lockedData(script), stdin)
 }
 
 // withNote is like withData, and leaves a note about the data as the script has left it.

@@ -21,9 +21,9 @@ func KeptDataPath(at time.Time) string {
 
 var keptDataPattern = regexp.MustCompile(`(?m)^` + keptDir + `/etcd-\d{8}T\d{6}Z$`)
 
-// KeptData lists the folders with etcd data that recoveries have kept, the oldest first.
+// KeptData lists the folders with etcd data that recoveries have kept for this host, the oldest first.
 func (n *Instance) KeptData(ctx context.Context) ([]string, error) {
-	out, err := n.Conn.Output(ctx, shell.Script(`ls -d `+keptDir+`/etcd-* 2>/dev/null || :`), nil)
+	out, err := n.Conn.Output(ctx, shell.Script(writtenFunctions+`own `+keptDir+`/etcd-`), nil)
 	if err != nil {
 		return nil, fmt.Errorf("listing the copies of etcd's data: %w", err)
 	}
@@ -42,15 +42,15 @@ func (n *Instance) CheckCopy(ctx context.Context) error {
 // keep defines a function that copies the data to the folder $1, with $2 as another flag for cp. The folder only
 // appears once it's complete. It contains the targets of links, because a link would be no copy.
 const keep = `keep() {
-	mkdir -p -m 0700 "${1%/*}" && rm -rf "${1%/*}"/etcd-*.part && mkdir -m 0700 "$1.part" &&
-		cp -RLp $2 "$member" "$1.part/member" && rm -f "$1.part/member/` + noteName + `" &&
-		find "$1.part" -exec sync {} + && mv -T "$1.part" "$1" && sync "${1%/*}"
+	mkdir -p -m 0700 "${1%/*}" && scratch "${1%/*}/.keeping-" &&
+		cp -RLp $2 "$member" "$part/member" && rm -f "$part/member/` + noteName + `" &&
+		find "$part" -exec sync {} + && place "$part" "$1" && disclaim "$part" && sync "${1%/*}"
 }
 `
 
 // CopyEtcdData copies etcd's data to a folder from KeptDataPath, unless that folder exists. etcd must be stopped.
 func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
-	if _, err := n.withData(ctx, shell.Script(keep+`[ -e "$1" ] || keep "$1"`, to), nil); err != nil {
+	if _, err := n.withData(ctx, shell.Script(keep+`[ -n "$(own "$1")" ] || keep "$1"`, to), nil); err != nil {
 		return fmt.Errorf("copying etcd's data to %s: %w", to, err)
 	}
 	return nil
@@ -59,7 +59,7 @@ func (n *Instance) CopyEtcdData(ctx context.Context, to string) error {
 // moveData uses hard links if it can, which need no space. It deletes the database first, because k0s takes any data
 // with a database for complete.
 const moveData = keep + `[ -e "$member/snap/db" ] || exit 0
-{ keep "$1" -l 2>/dev/null || keep "$1"; } && rm -f "$member/snap/db" && rm -rf "$member"`
+{ keep "$1" -l 2>/dev/null || keep "$1"; } && rm -f "$member/snap/db" && remove "$member"`
 
 // MoveEtcdData moves etcd's data to a new folder from KeptDataPath, if the host has any. etcd must be stopped.
 func (n *Instance) MoveEtcdData(ctx context.Context, to string) error {
@@ -70,7 +70,8 @@ func (n *Instance) MoveEtcdData(ctx context.Context, to string) error {
 }
 
 // keepSettings copies the files and folders that exist to $to/files.
-const keepSettings = `umask 077
+const keepSettings = writtenFunctions + `umask 077
+claim "$to" || exit 1
 for file; do
 	[ ! -e "$file" ] || { mkdir -p "$to/files${file%/*}" && cp -Rp "$(readlink -f "$file")" "$to/files$file"; } || exit 1
 done

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 const (
@@ -87,11 +89,49 @@ func TestIsolatedEtcdNeedsCertificates(t *testing.T) {
 func TestResetKeepsTheLinkToEtcd(t *testing.T) {
 	m, n := newMember(t)
 	m.linkEtcd()
-	n.KubeletRootDir = "/data/kubelet"
-	m.write(DefaultBinary, "#!/bin/sh\n[ \"$*\" = 'reset --kubelet-root-dir /data/kubelet' ] && rm -r "+m.root+DefaultDataDir+"\n", 0o755)
+	m.write(DefaultBinary, "#!/bin/sh\nrm -r "+m.root+DefaultDataDir+"\n", 0o755)
 	m.must(n.Reset(t.Context()))
 	if target, err := os.Readlink(m.root + etcdDir); target != m.root+"/disk" || len(m.contents(database)) > 0 {
 		t.Errorf("the link must lead to an empty folder: %s, %v", target, err)
+	}
+}
+
+// TestResetResolvesLinks has a k0s that deletes the folders in its arguments.
+func TestResetResolvesLinks(t *testing.T) {
+	m, n := newMember(t, "/var/lib/disk/pods")
+	n.DataDir, n.KubeletRootDir = "/var/lib/data", "/var/lib/kubelet/"
+	m.must(os.Symlink("k0s", m.root+n.DataDir))
+	m.must(os.Symlink("disk", m.root+"/var/lib/kubelet"))
+	m.write(DefaultBinary, "#!/bin/sh\n[ \"$2 $4\" = '--data-dir --kubelet-root-dir' ] && rm -r \"$3\" \"$5\"\n", 0o755)
+	m.must(n.Reset(t.Context()))
+	for _, link := range []string{n.DataDir, n.KubeletRootDir} {
+		if left, err := os.ReadDir(m.root + link); err != nil || len(left) > 0 {
+			t.Errorf("%s must lead to an empty folder: %v, %v", link, left, err)
+		}
+	}
+}
+
+func TestResetRefusesWhileK0sRuns(t *testing.T) {
+	m, n := newMember(t, "/run/k0s")
+	running := shell.Format("exec 7>/run/k0s/k0s.yaml.lock && flock 7\n%s", n.resetCommand(DefaultBinary))
+	if _, err := n.withData(t.Context(), running, nil); err == nil || m.read(database) != "data" {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestResetScript(t *testing.T) {
+	for _, all := range []bool{false, true} {
+		m, n := newMember(t, "/etc/cni")
+		_, err := m.Output(t.Context(), shell.Script(saveBackup, "gzip").With("name", "backup"), nil)
+		m.must(err)
+		m.write("/usr/local/bin/pgrep", "#!/bin/sh\n", 0o755) // this machine's containers aren't the test's
+		_, err = m.Output(t.Context(), n.ResetScript(all), nil)
+		m.must(err)
+		for path, deleted := range map[string]bool{database: true, "/etc/cni": all, BackupDir + "/backup": all} {
+			if _, err := os.Stat(m.root + path); (err != nil) != deleted {
+				t.Errorf("all=%v: %s: %v", all, path, err)
+			}
+		}
 	}
 }
 

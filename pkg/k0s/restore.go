@@ -23,7 +23,7 @@ alone() {
 	[ ! -d /run/k0s ] || set -- unshare -m sh -c 'mount -t tmpfs hidden /run/k0s && exec "$@"' - "$@"
 	TMPDIR=$staged/tmp "$@" 9>&- 2>"$staged/log"
 }
-rm -rf "$staged" && mkdir -p "$staged/tmp" &&
+remove "$staged" && mkdir -p "$staged/tmp" &&
 	alone "$k0s" restore - --config-out "$staged/k0s.yaml" --data-dir "$staged/data" || {
 	{ grep -m 1 '^panic' "$staged/log" || tail -n 1 "$staged/log"; } >&2
 	exit 1
@@ -31,7 +31,7 @@ rm -rf "$staged" && mkdir -p "$staged/tmp" &&
 `
 
 // stageRestore only leaves the folder if it's complete.
-const stageRestore = `trap 'rm -rf "$staged"' EXIT
+const stageRestore = `trap 'remove "$staged"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 mkdir -p -m 0755 "${staged%/*}" || exit 1
 ` + unpackBackup + `trap - EXIT`
@@ -65,7 +65,7 @@ func (n *Instance) StageRestore(ctx context.Context, binary string, backup io.Re
 
 // DropStaged deletes what StageRestore has unpacked.
 func (n *Instance) DropStaged(ctx context.Context) error {
-	if _, err := n.withData(ctx, shell.Exec("rm", "-rf", n.stagedDir()), nil); err != nil {
+	if _, err := n.withData(ctx, shell.Exec("remove", n.stagedDir()), nil); err != nil {
 		return fmt.Errorf("deleting the unpacked backup: %w", err)
 	}
 	return nil
@@ -74,11 +74,11 @@ func (n *Instance) DropStaged(ctx context.Context) error {
 // placeStaged moves the restored files to their places. The database comes last, so that a host with a database has
 // everything. echo fails if the connection is lost: then the next run may already have seen the host without data.
 const placeStaged = `[ ! -e "$member/snap/db" ] || { echo 'the host has etcd data' >&2; exit 1; }
-trap 'rm -rf "$staged" "$member.part"' EXIT
+trap 'remove "$staged" "$member.part"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 umask 077
-rm -rf "$member.part" && mkdir -p "${member%/*}" && mv "$staged/data/etcd/member" "$member.part" &&
-	rm -rf "$staged/data/etcd" "$member" && cp -a --remove-destination "$staged/data"/* "$data" &&
+remove "$member.part" && mkdir -p "${member%/*}" && mv "$staged/data/etcd/member" "$member.part" &&
+	remove "$staged/data/etcd" "$member" && cp -a --remove-destination "$staged/data"/* "$data" &&
 	find "$data/pki" "$member.part" -exec sync {} + && echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
 
 // Restore makes the backup from StageRestore the data of a host that has no etcd data. The note stays with the data.

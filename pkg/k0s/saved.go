@@ -59,13 +59,13 @@ func (n *Instance) CopyBackup(ctx context.Context, name string, out io.Writer) e
 }
 
 // saveBackup writes its input and the output of a `k0s backup` command to the file $name.
-const saveBackup = `umask 077
-part=` + BackupDir + `/.saving
+const saveBackup = writtenFunctions + `umask 077
+folder=` + BackupDir + `
 mkdir -p /run/kubectl-ha && exec 9>/run/kubectl-ha/backup.lock && flock 9 || exit 1
-trap 'rm -rf "$part"' EXIT
+trap 'discard "$folder/.saving-"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
-rm -rf "$part" && mkdir -p "$part" && { cat && TMPDIR=$part "$@"; } >"$part/new" &&
-	gzip -t <"$part/new" && sync "$part/new" && mv "$part/new" "${part%/*}/$name"`
+mkdir -p "$folder" && scratch "$folder/.saving-" && { cat && TMPDIR=$part "$@"; } >"$part/new" &&
+	gzip -t <"$part/new" && sync "$part/new" && place "$part/new" "$folder/$name"`
 
 // SaveBackup is like Backup, but writes the backup to a file in BackupDir. It only checks the archive's checksum.
 func (n *Instance) SaveBackup(ctx context.Context, cluster, name string) error {
@@ -87,9 +87,24 @@ func (n *Instance) SaveBackup(ctx context.Context, cluster, name string) error {
 	return nil
 }
 
-// DeleteBackups deletes BackupDir.
+// OwnBackups returns the paths of the backups in BackupDir that this host has written.
+func (n *Instance) OwnBackups(ctx context.Context) ([]string, error) {
+	out, err := n.Conn.Output(ctx, shell.Script(writtenFunctions+`own `+BackupDir+`/`), nil)
+	if err != nil {
+		return nil, fmt.Errorf("listing backups: %w", err)
+	}
+	return ownBackup.FindAllString(out, -1), nil
+}
+
+var ownBackup = regexp.MustCompile(`(?m)^` + BackupDir + `/\w[\w.-]{0,254}$`)
+
+// deleteBackups needs writtenFunctions.
+const deleteBackups = `discard ` + BackupDir + `/ && { rmdir ` + BackupDir + ` 2>/dev/null || :; }`
+
+// DeleteBackups deletes what this host has written to BackupDir. The folder stays if it's a link or a mount point, or
+// has other files.
 func (n *Instance) DeleteBackups(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, shell.Script("rm -rf "+BackupDir), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, shell.Script(writtenFunctions+deleteBackups), nil); err != nil {
 		return fmt.Errorf("deleting backups: %w", err)
 	}
 	return nil

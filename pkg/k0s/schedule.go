@@ -37,7 +37,7 @@ var backupSource string
 
 // scheduleScript returns the script that takes a scheduled backup, with the functions that it needs.
 func scheduleScript() string {
-	return strings.Replace(backupSource, "# FUNCTIONS\n", shell.FileFunctions+"\n"+describeFunctions, 1)
+	return strings.Replace(backupSource, "# FUNCTIONS\n", writtenFunctions+"\n"+describeFunctions, 1)
 }
 
 // BackupSchedule says when a controller backs itself up.
@@ -203,13 +203,14 @@ func (n *Instance) ScheduleBackups(ctx context.Context, s BackupSchedule) error 
 	return nil
 }
 
-// UnscheduleBackups removes the timer and stops a running backup. The backups in BackupDir stay.
-func (n *Instance) UnscheduleBackups(ctx context.Context) error {
-	const command = `if systemctl cat ` + BackupService + `.timer >/dev/null 2>&1; then
+const unschedule = `if systemctl cat ` + BackupService + `.timer >/dev/null 2>&1; then
 	systemctl -q disable --now ` + BackupService + `.timer && systemctl stop ` + BackupService + `
 fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + ` ` + schedulePath +
-		` /var/lib/systemd/timers/stamp-` + BackupService + `.timer && systemctl daemon-reload`
-	if _, err := n.Conn.Output(ctx, shell.Script(command), nil); err != nil {
+	` /var/lib/systemd/timers/stamp-` + BackupService + `.timer && systemctl daemon-reload`
+
+// UnscheduleBackups removes the timer and stops a running backup. The backups in BackupDir stay.
+func (n *Instance) UnscheduleBackups(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, shell.Script(unschedule), nil); err != nil {
 		return fmt.Errorf("removing the backup schedule: %w", err)
 	}
 	return nil
@@ -218,7 +219,8 @@ fi && rm -f ` + scheduleTimer + ` ` + scheduleUnit + ` ` + scheduleScriptPath + 
 // BackupScheduleWorks reports whether the last scheduled backup succeeded, and was taken after the last change to the
 // schedule.
 func (n *Instance) BackupScheduleWorks(ctx context.Context) (bool, error) {
-	const command = `if [ -n "$(find ` + BackupDir + ` -name '*.tar.gz' -newer ` + schedulePath + ` 2>/dev/null)" ] &&
+	const command = writtenFunctions + `set -- $(own ` + BackupDir + `/k0s-backup-)
+if [ $# -gt 0 ] && [ -n "$(find "$@" -newer ` + schedulePath + ` 2>/dev/null)" ] &&
 	! systemctl is-failed --quiet ` + BackupService + `; then echo yes; fi`
 	out, err := n.Conn.Output(ctx, shell.Script(command), nil)
 	if err != nil {

@@ -140,6 +140,17 @@ func (h *backupHost) write(path, text string, mode os.FileMode) {
 	}
 }
 
+// claim records that the host has written these names to its backup folder.
+func (h *backupHost) claim(names ...string) {
+	h.t.Helper()
+	if err := os.MkdirAll(h.root+writtenDir, 0o700); err != nil {
+		h.t.Fatal(err)
+	}
+	for _, name := range names {
+		h.write(writtenDir+"/"+name, "", 0o600)
+	}
+}
+
 // run runs the script and returns its output.
 func (h *backupHost) run(s BackupSchedule) (string, error) {
 	h.t.Helper()
@@ -218,8 +229,9 @@ func testScheduledBackup(t *testing.T, shell []string) {
 		t.Errorf("%v, %v", info, err)
 	}
 
-	// Four older ones, in a different order by name than by time.
-	for i, age := range []time.Duration{4, 3, 1, 2} {
+	// Five older ones, in a different order by name than by time. The first is from another host with the same name.
+	h.claim(old(1), old(2), old(3), old(4))
+	for i, age := range []time.Duration{5, 3, 1, 2, 4} {
 		h.write("/var/backups/"+old(i), "", 0o600)
 		at := time.Now().Add(-age * time.Hour)
 		if err := os.Chtimes(h.root+"/var/backups/"+old(i), at, at); err != nil {
@@ -232,7 +244,7 @@ func testScheduledBackup(t *testing.T, shell []string) {
 	if out, err := h.run(s); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	if got := h.backups(); len(got) != 3 || got[1] != old(3) || got[2] != old(2) {
+	if got := h.backups(); len(got) != 4 || got[1] != old(3) || got[2] != old(2) || got[3] != old(0) {
 		t.Errorf("kept %s", got)
 	}
 }
@@ -258,11 +270,12 @@ func TestFailedBackupsDeleteNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newBackupHost(t, []string{"sh"})
-			if err := os.MkdirAll(h.root+"/var/backups/.part", 0o700); err != nil {
+			if err := os.MkdirAll(h.root+"/var/backups/.part-1", 0o700); err != nil {
 				t.Fatal(err)
 			}
-			h.write("/var/backups/.part/leftover", "", 0o600)
+			h.write("/var/backups/.part-1/leftover", "", 0o600)
 			h.write("/var/backups/k0s-backup-cp1-20260101T000000Z.tar.gz", "good", 0o600)
+			h.claim(".part-1", "k0s-backup-cp1-20260101T000000Z.tar.gz")
 			c.change(h)
 			out, err := h.run(BackupSchedule{Every: time.Hour, Keep: 1, Copy: c.copy})
 			if err == nil || !strings.Contains(out, c.says) {

@@ -29,15 +29,18 @@ type Trial struct {
 	Limit time.Duration // after which the host ends the trial, even if the connection hangs
 }
 
+// trialDir begins the name of a trial's folder.
 const trialDir = keptDir + "/trial"
 
 // beginTrial makes the script clean up, however it ends. After a power failure, the next trial does that.
-const beginTrial = `mkdir -p -m 0700 /run/kubectl-ha ` + keptDir + ` && exec 9>/run/kubectl-ha/trial.lock || exit 1
+const beginTrial = writtenFunctions + `mkdir -p -m 0700 /run/kubectl-ha ` + keptDir +
+	` && exec 9>/run/kubectl-ha/trial.lock || exit 1
 timeout 60 flock 9 || { echo 'another command is verifying a backup here: try again later' >&2; exit 1; }
 pids= reader=
-trap 'kill -KILL $pids 2>/dev/null; kill $reader 2>/dev/null; wait; rm -rf "$staged"; rmdir ` + keptDir +
+trap 'kill -KILL $pids 2>/dev/null; kill $reader 2>/dev/null; wait; discard ` + trialDir + `-; rmdir ` + keptDir +
 	` 2>/dev/null || :' EXIT
 trap 'exit 1' HUP INT TERM PIPE
+scratch ` + trialDir + `- && staged=$part || exit 1
 `
 
 //go:embed trial.sh
@@ -109,12 +112,9 @@ func (t Trial) addFiles(to *tar.Writer) error {
 
 func (n *Instance) trialCommand(b Backup, t Trial) shell.Command {
 	flags := append([]string{"--secure-port=" + strconv.Itoa(t.Port)}, t.APIFlags...)
-	if t.Encryption != nil {
-		flags = append(flags, "--encryption-provider-config="+trialDir+"/data/pki/encryption.yaml")
-	}
 	url := func(port int) string { return "https://127.0.0.1:" + strconv.Itoa(port) }
 	script := shell.Trusted(beginTrial+unpackBackup+trialScript, flags...) //nolint:forbidigo // an embedded script
-	return script.With("k0s", n.binary()).With("bin", path.Join(n.dataDir(), "bin")).With("staged", trialDir).
+	return script.With("k0s", n.binary()).With("bin", path.Join(n.dataDir(), "bin")).
 		With("clients", url(t.Port+1)).With("peers", url(t.Port+2)).
 		With("memory", trialMemory(b)).With("seconds", int(t.Limit.Seconds()))
 }

@@ -2,6 +2,8 @@
 # arguments are more flags for the API server.
 echo 1000 >/proc/self/oom_score_adj # if memory runs out, the real control plane survives
 crt=$staged/data/pki/trial.crt key=$staged/data/pki/trial.key
+encryption=$staged/data/pki/encryption.yaml
+[ ! -s "$encryption" ] || set -- "$@" --encryption-provider-config="$encryption"
 exec 3<&0 # a background command would otherwise read from /dev/null
 timeout "$seconds" cat <&3 >/dev/null 2>&1 9>&- &
 reader=$! programs=

@@ -8,27 +8,21 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// eachCopy runs $action for each entry of $folder, except for mount points. Those are the user's storage, which other
-// clusters may share.
-const eachCopy = `for f in "$folder"/* "$folder"/.[!.]*; do
-	[ ! -e "$f" ] || mountpoint -q "$f" || $action "$f" || exit 1
-done
-`
-
-// Copies lists the backups and the etcd data that kubectl-ha keeps on the host.
+// Copies lists the backups and the etcd data that this host has written.
 func (n *Instance) Copies(ctx context.Context) ([]string, error) {
-	out, err := n.Conn.Output(ctx, shell.Script(eachCopy).With("folder", keptDir).With("action", "echo"), nil)
+	out, err := n.Conn.Output(ctx, shell.Script(writtenFunctions+`own `+BackupDir+`/ && own `+keptDir+`/`), nil)
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", keptDir, err)
 	}
 	return strings.Fields(out), nil
 }
 
-// DeleteCopies deletes what Copies lists. Their folder stays if it's a mount point.
+// DeleteCopies deletes what Copies lists. Their folders stay if they're links or mount points, or have other files.
 func (n *Instance) DeleteCopies(ctx context.Context) error {
-	script := shell.Script(eachCopy+`rmdir "$folder" 2>/dev/null || :`).With("folder", keptDir).With("action", "rm -rf --")
-	if _, err := n.Conn.Output(ctx, script, nil); err != nil {
-		return fmt.Errorf("deleting %s: %w", keptDir, err)
+	const script = writtenFunctions + deleteBackups + ` && discard ` + keptDir + `/ &&
+	{ rmdir ` + keptDir + ` 2>/dev/null || :; }`
+	if _, err := n.Conn.Output(ctx, shell.Script(script), nil); err != nil {
+		return fmt.Errorf("deleting the backups and etcd data in %s: %w", keptDir, err)
 	}
 	return nil
 }
@@ -45,7 +39,7 @@ for binary; do [ -d "$binary" ] || each "$binary".part* "$binary".new* "$binary.
 const removeTraces = `for f in /etc/conf.d/` + ControllerService + ` /etc/conf.d/` + WorkerService + `; do
 	[ ! -e "$f" ] || { sed -i '\|` + EnvironmentPath + `|d' "$f" && { [ -s "$f" ] || rm "$f"; }; } || exit 1
 done
-rmdir /etc/k0s/containerd.d/* /etc/k0s/containerd.d /etc/k0s ` + keptDir + ` 2>/dev/null
+rmdir /etc/k0s/containerd.d/* /etc/k0s/containerd.d /etc/k0s ` + BackupDir + ` ` + keptDir + ` 2>/dev/null
 rmdir ` + units + `k0s*` + dropIns + ` 2>/dev/null || :`
 
 // Installed lists what Uninstall removes.
@@ -60,7 +54,8 @@ func (n *Instance) Installed(ctx context.Context, log string, binaries ...string
 // Uninstall removes the binaries, a log file, and kubectl-ha's files for k0s. Call it after Reset and Wipe. The user's
 // own files in /etc/k0s stay.
 func (n *Instance) Uninstall(ctx context.Context, log string, binaries ...string) error {
-	script := shell.Script(eachInstalled+removeTraces, binaries...).With("log", log).With("action", "rm -rf --")
+	script := shell.Script(shell.RemoveFunctions+eachInstalled+removeTraces, binaries...).
+		With("log", log).With("action", "remove")
 	if _, err := n.Conn.Output(ctx, script, nil); err != nil {
 		return fmt.Errorf("removing k0s's files: %w", err)
 	}

@@ -37,15 +37,3 @@ func TestUninstallSparesFolders(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
-
-func TestCopiesSpareMountPoints(t *testing.T) {
-	folder := t.TempDir()
-	for name, target := range map[string]string{"backups": "/proc", "etcd-1": t.TempDir(), ".part": t.TempDir()} {
-		if err := os.Symlink(target, folder+"/"+name); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if got := listed(t, folder, shell.Script(eachCopy).With("folder", folder)); got != "etcd-1 .part" {
-		t.Errorf("got %q", got)
-	}
-}

@@ -38,23 +38,28 @@ func (n *Instance) Leftovers(ctx context.Context) ([]string, error) {
 	return strings.Fields(out), nil
 }
 
+// removeEmptyDirs removes the folders of the leftovers, unless the user has files there.
+const removeEmptyDirs = `{ rmdir /etc/k0s ` + units + ControllerService + dropIns + ` ` + units + WorkerService +
+	dropIns + ` 2>/dev/null || :; }`
+
 // Wipe removes paths that Leftovers has listed. It overwrites a join token before it deletes the file.
 func (n *Instance) Wipe(ctx context.Context, paths ...string) error {
 	if err := n.ClearToken(ctx); err != nil {
 		return err
 	}
-	remove := shell.Format(`rm -rf -- %s
-rmdir /etc/k0s `+units+ControllerService+dropIns+` `+units+WorkerService+dropIns+` 2>/dev/null || true`, paths)
+	remove := shell.And(shell.Remove(paths...), shell.Script(removeEmptyDirs))
 	if _, err := n.Conn.Output(ctx, remove, nil); err != nil {
 		return fmt.Errorf("removing k0s's leftover files: %w", err)
 	}
 	return nil
 }
 
+const containerdSocket = "/run/k0s/containerd.sock"
+
 // KillContainers kills the containers that k0s's containerd has started. `k0s reset` leaves them running if it can't
 // start containerd, for example on a full disk (k0s v1.36, pkg/cleanup/containers.go).
 func (n *Instance) KillContainers(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, killContainers("/run/k0s/containerd.sock"), nil); err != nil {
+	if _, err := n.Conn.Output(ctx, killContainers(containerdSocket), nil); err != nil {
 		return fmt.Errorf("stopping the remaining containers: %w", err)
 	}
 	return nil

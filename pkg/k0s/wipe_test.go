@@ -6,15 +6,14 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-const (
-	listData = "ls -A /data 2>/dev/null | head -n 1"
-	remove   = `rm -rf -- /etc/cni
-rmdir /etc/k0s /etc/systemd/system/k0scontroller.service.d /etc/systemd/system/k0sworker.service.d 2>/dev/null || true`
-)
+const listData = "ls -A /data 2>/dev/null | head -n 1"
 
 func TestWipe(t *testing.T) {
+	remove := shell.Remove("/etc/cni").String() + " && " + removeEmptyDirs
 	m := newMachine(t, map[string]answer{listData: {output: "bin\n"}, leftovers: {output: "/etc/cni\n/etc/k0s/k0s.yaml"}, remove: {}})
 	m.files[TokenPath] = file{"secret", 0o600}
 	node := &Instance{Conn: m, DataDir: "/data"}

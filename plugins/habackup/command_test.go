@@ -82,7 +82,7 @@ func TestSave(t *testing.T) {
 	for address, h := range w.Hosts {
 		answer := h.Answer
 		h.Answer = func(command string) (string, error) {
-			if strings.HasSuffix(command, "/k0s backup --save-path -") {
+			if strings.Contains(command, "/k0s backup --save-path -\n") {
 				return archive, h.Log("backup of %s", address)
 			}
 			return answer(command)

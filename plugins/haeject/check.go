@@ -176,7 +176,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 			problems = append(problems, err)
 		}
 		var err error
-		if l.backups, err = m.K0s.ListBackups(ctx); err != nil {
+		if l.backups, err = m.K0s.OwnBackups(ctx); err != nil {
 			problems = append(problems, m.At(err))
 		}
 	} else if address := l.answersAt(ctx, cp); address != "" {
@@ -187,8 +187,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 		}
 		if !l.AllowUnreachable {
 			problem("%s can't be reached over SSH (%s), but its API server at %s is running, so k0s can't be stopped: restore "+
-				"SSH access, or use --allow-unreachable and run `k0s stop` and `k0s reset` on it yourself", l.name(), why,
-				address)
+				"SSH access, or use --allow-unreachable and run `k0s stop` on it yourself", l.name(), why, address)
 		}
 	}
 	if l.skipDrain() == "" {
@@ -232,7 +231,7 @@ func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
 	case !l.identified && (m.Active() || m.EtcdData):
 		return fmt.Errorf("can't tell which etcd member runs on %s: no member has its name or address, and its etcd "+
 			"doesn't respond. If it's still a member, run `k0s start` on it, or correct dataDir in the file. If it "+
-			"isn't, run `k0s stop` and `k0s reset` on it", m.Conn.Name())
+			"isn't, reset it with `%s`", m.Conn.Name(), machine.ResetCommand(m.Entry))
 	}
 	return nil
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -72,11 +71,11 @@ type subject struct {
 
 // plan is what the checks have found out and decided.
 type plan struct {
-	alive   bool              // the API server responds, although SSH to the host fails
-	backups []k0s.SavedBackup // files in k0s.BackupDir on the host
-	down    []etcd.Member     // other unreachable members, which AllowUnhealthy tolerates
-	join    operation.Join    // of the replacement
-	first   bool              // remove the controller before its replacement joins
+	alive   bool           // the API server responds, although SSH to the host fails
+	backups []string       // paths of those that the host has written
+	down    []etcd.Member  // other unreachable members, which AllowUnhealthy tolerates
+	join    operation.Join // of the replacement
+	first   bool           // remove the controller before its replacement joins
 }
 
 // progress is what the steps of this run have done.

@@ -563,7 +563,7 @@ func TestReset(t *testing.T) {
 			if c.skip != "" {
 				return
 			}
-			if err := s.Run(t.Context()); err != nil || !strings.Contains(w.host(l).Did(), c.did) || !strings.Contains(w.host(l).Did(), "rm -rf") {
+			if err := s.Run(t.Context()); err != nil || !strings.Contains(w.host(l).Did(), c.did) || !strings.Contains(w.host(l).Did(), "\nremove ") {
 				t.Errorf("%v\n%s", err, w.host(l).Did())
 			}
 		})
@@ -599,7 +599,7 @@ func TestRemoveBackups(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, c.change)
 			l := w.find(removalOptions{Name: "cp3", KeepData: c.keepData})
-			l.backups = make([]k0s.SavedBackup, len(c.backups))
+			l.backups = c.backups
 			s := removeBackups("", l)
 			reason, err := s.Skip(t.Context())
 			if err != nil || reason != c.skip {
@@ -610,7 +610,7 @@ func TestRemoveBackups(t *testing.T) {
 			}
 			err = s.Run(t.Context())
 			if did := w.host(l).Did(); err != nil || !strings.Contains(did, "disable --now kubectl-ha-backup.timer") ||
-				strings.Contains(did, "rm -rf /var/lib/kubectl-ha/backups") != c.deletes {
+				strings.Contains(did, "discard "+k0s.BackupDir) != c.deletes {
 				t.Errorf("%v\n%s", err, did)
 			}
 		})

@@ -148,9 +148,9 @@ func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*mach
 func (l removalOptions) printLeftovers(out io.Writer, entry *config.HostEntry, hosts []*machine.Machine) {
 	switch {
 	case len(hosts) == 0:
-		fmt.Fprintf(out, "Its host is unreachable. If it comes back, run this on it: %s\n", machine.CleanCommand(entry))
+		fmt.Fprintf(out, "Its host is unreachable. If it comes back, clean it with: %s\n", machine.CleanCommand(entry))
 	case l.KeepData:
-		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, run this on it: %s\n",
+		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, clean it with: %s\n",
 			hosts[0].Conn.Name(), machine.CleanCommand(hosts[0].Entry))
 	}
 }

@@ -318,7 +318,7 @@ func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 	}
 	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
 	err := reset("", w.Settings, &recovery{others: cp.Controllers()[1:]}).Run(t.Context())
-	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "rm -rf -- "+k0s.ConfigPath) {
+	if did := other.Did(); err != nil || strings.Contains(did, "/cni") || !strings.Contains(did, "remove "+k0s.ConfigPath) {
 		t.Errorf("got %v after:\n%s", err, did)
 	}
 }

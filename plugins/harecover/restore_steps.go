@@ -258,7 +258,8 @@ func checkRestored(title string, cp *controlplane.ControlPlane, r *restoration) 
 			return m.At(err)
 		}
 		if !served || !state.Views[m.MemberID()].Status.Restored(r.began) {
-			return m.At(errors.New("k0s runs with other data than the backup's: run `k0s stop; k0s reset` on it, and try again"))
+			return m.At(fmt.Errorf("k0s runs with other data than the backup's: reset it with `%s`, and try again",
+				machine.ResetCommand(m.Entry)))
 		}
 		return nil
 	}}

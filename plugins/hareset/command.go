@@ -33,17 +33,19 @@ const example = `  # Show what would be removed
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:           "kubectl-ha_reset -f FILE",
-		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Delete the cluster, and clean up its hosts",
-		Long:          long,
-		Example:       example,
-		SilenceErrors: true,
-		Args:          cli.NoArguments,
-		RunE:          func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		Use:               "kubectl-ha_reset -f FILE",
+		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
+		Short:             "Delete the cluster, and clean up its hosts",
+		Long:              long,
+		Example:           example,
+		SilenceErrors:     true,
+		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
+		Args:              cli.NoArguments,
+		RunE:              func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	cli.AddVersion(command)
 	cli.AddHelp(command)
 	o.addFlags(command.Flags())
+	command.AddCommand(newScript(streams))
 	return command
 }

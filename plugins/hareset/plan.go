@@ -153,7 +153,7 @@ func checkWorker(m *machine.Machine, ca string, cp *controlplane.ControlPlane) e
 		return nil
 	case ca == "":
 		return fmt.Errorf("it's a worker of the cluster at %s, and neither a controller nor a backup in this directory "+
-			"shows that this is the same one: if it is, run this on it: %s", m.APIServer, machine.CleanCommand(m.Entry))
+			"shows that this is the same one: if it is, clean it with: %s", m.APIServer, machine.CleanCommand(m.Entry))
 	case m.CA != ca || !lb.Internal() && !cp.IsAt(server, lb):
 		return fmt.Errorf("it belongs to another cluster (%s): remove it from the cluster file", m.APIServer)
 	}

@@ -45,7 +45,7 @@ func (r *reset) warnings() []string {
 	}
 	if len(r.unlisted) > 0 {
 		texts = append(texts, fmt.Sprintf("k0s stays on the Nodes that aren't in the cluster file (%s): add them to it "+
-			"first, or run this on them: %s", strings.Join(r.unlisted, ", "), machine.CleanCommand(nil)))
+			"first, or clean each with: %s", strings.Join(r.unlisted, ", "), machine.CleanCommand(nil)))
 	}
 	if len(r.unlistedBalancers) > 0 {
 		texts = append(texts, fmt.Sprintf("the cluster stays in HAProxy on hosts that aren't in the cluster file (%s): "+

@@ -91,7 +91,7 @@ func (seen observation) said(text string) bool {
 
 // removalAdvice matches the lines of an error that suggest removing or resetting a host.
 var removalAdvice = regexp.MustCompile(
-	"(?m)(.*`|^ +)(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset).*")
+	"(?m)(.*`|^ +)(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset|kubectl ha-reset script).*")
 
 var rules = []struct {
 	name  string

@@ -278,7 +278,7 @@ func (s *site) ejectTheDead() {
 	marked := time.Since(start)
 	s.says(s.eject(3, dead, "--yes", "--skip-snapshot"), orphan+" (", "is unreachable", dead+" (", "--allow-unhealthy")
 	r := s.eject(0, dead, "--yes", "--skip-snapshot", "--allow-unhealthy")
-	s.says(r, orphan+" (", "is down", "k0s stop; k0s reset")
+	s.says(r, orphan+" (", "is down", "kubectl ha-reset script")
 	report := load.Stop()
 	s.t.Logf("load: %s", report)
 	for _, f := range report.Failures {

@@ -159,7 +159,7 @@ func (s *site) verifyBackups(key string) {
 
 	trials := func() (found string) {
 		for _, name := range guide {
-			found += s.sh(name, "ls -d /var/lib/kubectl-ha/trial 2>/dev/null; pgrep -af '^[^ ]*/bin/[ek].*kubectl-ha/tria[l]'; :")
+			found += s.sh(name, "ls -d /var/lib/kubectl-ha/trial* 2>/dev/null; pgrep -af '^[^ ]*/bin/[ek].*kubectl-ha/tria[l]'; :")
 		}
 		return found
 	}

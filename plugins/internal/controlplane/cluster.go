@@ -3,7 +3,6 @@ package controlplane
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 
@@ -91,11 +90,12 @@ func (cp *ControlPlane) CheckEveryHost(lb *config.LoadBalancer) []error {
 // checkRole returns an error if the host runs a k0s whose cluster is unknown, because it isn't a controller with its
 // data in the expected place.
 func (m *Controller) checkRole() error {
+	const otherRole = "k0s runs as %s, not as a controller: correct the host's role, or reset it with `%s`"
 	switch {
 	case m.Running() && !strings.HasPrefix(m.Status().Role, "controller"):
-		return fmt.Errorf("k0s runs as %s, not as a controller: reset it, or correct the host's role", m.Status().Role)
+		return fmt.Errorf(otherRole, m.Status().Role, machine.ResetCommand(m.Entry))
 	case m.Facts.Services[k0s.WorkerService] == "active":
-		return errors.New("k0s runs as a worker, not as a controller: reset it, or correct the host's role")
+		return fmt.Errorf(otherRole, "a worker", machine.ResetCommand(m.Entry))
 	case m.Running() && !m.BelongsToCluster():
 		return fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", m.Entry.DataDirOrDefault(),
 			ToValue(m.Status().Vars.DataDir))

@@ -331,7 +331,7 @@ func (cp *ControlPlane) rollBackHost(ctx context.Context, m *Controller) error {
 		return err
 	}
 	cp.Report.Warn(fmt.Sprintf("%s wasn't reset, because it already had files in %s. It may have the cluster's private "+
-		"keys: solve the cause, and rerun the command. If you no longer need the host, run this on it: %s", m.Name(),
+		"keys: solve the cause, and rerun the command. If you no longer need the host, clean it with: %s", m.Name(),
 		m.Entry.DataDirOrDefault(), machine.CleanCommand(m.Entry)))
 	return cp.moveJoinData(ctx, m)
 }

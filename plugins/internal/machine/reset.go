@@ -12,18 +12,25 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// CleanCommand returns a command that does the same as Reset, and removes the scheduled backups, which contain the CA's
-// keys. Users run it on hosts that were unreachable. The entry is nil for a host that isn't in the cluster file.
-func CleanCommand(entry *config.HostEntry) string {
-	reset := []string{"k0s", "reset"}
+// ResetCommand returns a command that stops k0s on a host, and deletes its data. Users run it on their own machine.
+// Suggest it instead of `k0s reset`, which can delete the files of volumes. The entry is nil for a host that isn't in
+// the cluster file.
+func ResetCommand(entry *config.HostEntry) string { return scriptCommand(entry) }
+
+// CleanCommand is like ResetCommand, but does the same as Reset. It also removes the host's backups, which contain the
+// CA's keys.
+func CleanCommand(entry *config.HostEntry) string { return scriptCommand(entry, "--all") }
+
+// scriptCommand leaves the host to the user, because the address of an unreachable host may now be another one's.
+func scriptCommand(entry *config.HostEntry, flags ...string) string {
+	words := append([]string{"kubectl", "ha-reset", "script"}, flags...)
 	if entry != nil && entry.DataDirOrDefault() != k0s.DefaultDataDir {
-		reset = append(reset, "--data-dir", entry.DataDir)
+		words = append(words, "--data-dir", entry.DataDir)
 	}
 	if entry != nil && entry.KubeletRootDir != "" {
-		reset = append(reset, "--kubelet-root-dir", entry.KubeletRootDir)
+		words = append(words, "--kubelet-root-dir", entry.KubeletRootDir)
 	}
-	return "k0s stop; " + shell.Join(reset) + "; rm -rf /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/kubectl-ha.* " +
-		k0s.BackupDir
+	return shell.Join(words) + " | ssh HOST sudo sh"
 }
 
 // Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths
@@ -86,7 +93,7 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 	if data {
 		line.Update("resetting k0s")
 		if err := m.K0s.Reset(ctx); err != nil {
-			return fmt.Errorf("%w: reset it manually and rerun the command", m.At(err))
+			return fmt.Errorf("%w: correct that, and rerun the command", m.At(err))
 		}
 		m.Facts.Services[m.ServiceName()] = "absent"
 		// `k0s reset` starts containerd, which creates /etc/cni.

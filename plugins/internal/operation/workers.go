@@ -182,12 +182,12 @@ func CheckWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []e
 	var problems []error
 	for _, m := range machine.Working(workers) {
 		if m.Facts.Services[k0s.ControllerService] == "active" {
-			problems = append(problems, m.At(errors.New("k0s runs as a controller, not as a worker: reset it, or "+
-				"correct the host's role")))
+			problems = append(problems, m.At(fmt.Errorf("k0s runs as a controller, not as a worker: correct the host's "+
+				"role, or reset it with `%s`", machine.ResetCommand(m.Entry))))
 		}
 		if !m.New && (!cp.Existed() || m.CA != "" && m.CA != cp.CA()) {
-			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): run `k0s stop` and "+
-				"`k0s reset` on it", m.APIServer)))
+			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): reset it with `%s`",
+				m.APIServer, machine.ResetCommand(m.Entry))))
 		}
 	}
 	return problems

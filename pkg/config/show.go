@@ -18,7 +18,8 @@ var (
 		`^(true|false|\d{1,5}|(\d{1,5}(ms|s|m|h))+|(\d+\.\d+\.\d+\.\d+|[0-9a-f]*:[0-9a-f]*:[0-9a-f:]*)(/\d+)?)$`)
 	// plainFields matches the fields of k0s.yaml that only have public names or fixed words.
 	plainFields = regexp.MustCompile(`^(apiVersion|kind|metadata\.name|spec\.(api\.(address|externalAddress|sans)|` +
-		`storage\.type|network\.(provider|primaryAddressFamily|kubeProxy\.mode)))$`)
+		`storage\.type|network\.(provider|primaryAddressFamily|kubeProxy\.mode)|` +
+		`extensions\.helm\.charts\.(name|namespace|version)))$`)
 	// plainFlags matches the flags of k0s that only have such values.
 	plainFlags = regexp.MustCompile(`^(disable-components|feature-gates|logging|profile|kubelet-root-dir)$`)
 )

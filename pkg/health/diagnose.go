@@ -17,7 +17,7 @@ func Diagnose(s *Snapshot) Diagnosis {
 	d := &diagnosis{Snapshot: s, explained: map[string]bool{}}
 	for _, rule := range []func(){
 		d.checkCommands, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkMembers, d.checkDatabase,
-		d.checkComponents, d.checkVersions, d.checkRisks, d.checkLease, d.checkKubeconfigs,
+		d.checkComponents, d.checkVersions, d.checkWorkloads, d.checkRisks, d.checkLease, d.checkKubeconfigs,
 	} {
 		rule()
 	}

@@ -420,6 +420,14 @@ func situations() []situation {
 		{"the syncer fails", SyncerFailing, func(s healthy) { s.addSyncer("error", 0) }},
 		{"a backup is late", "", func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-day)} }},
 		{"backups are missing", BackupMissing, func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-2 * day)} }},
+		{"the manifests are the same", "", func(s healthy) { s.manifests("app/a=1", "app/a=1", "app/a=1 empty") }},
+		{"the manifests differ", ManifestsDiffer, func(s healthy) { s.manifests("app/a=1 app/b=1", "app/a=2", "app") }},
+		{"only one controller has a folder of manifests", ManifestsDiffer, func(s healthy) { s.manifests("app/a=1", "", "") }},
+		{"the manifests can't be listed", NotChecked, func(s healthy) { s.Controllers[1].Workloads.Unknown = refused }},
+		{"a controller lacks a chart", ChartsDiffer, func(s healthy) {
+			s.Objects.Releases = []k0s.Release{{Chart: k0s.Chart{Name: "ingress"}, Installed: "4.11.2"}}
+			s.Controllers[1].Workloads.Static = true
+		}},
 		{"the user may not list objects", NotChecked, func(s healthy) { s.Objects = &Objects{Unknown: &Cause{Failed, "forbidden"}} }},
 	}
 }

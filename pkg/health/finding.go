@@ -97,6 +97,8 @@ const (
 	SyncerFailing   ID = "syncer-failing"
 	BackupMissing   ID = "backup-missing"
 	SettingsDiffer  ID = "settings-differ"
+	ManifestsDiffer ID = "manifests-differ"
+	ChartsDiffer    ID = "charts-differ"
 	NotChecked      ID = "not-checked"
 )
 

@@ -97,6 +97,7 @@ type Controller struct {
 	LockedBy     string        // who runs a command that has locked the host
 	Certificates []k0s.Certificate
 	Performance  *etcd.Performance `json:",omitempty"`
+	Workloads    Workloads         `json:",omitzero"`
 
 	API          *Cause   `json:",omitempty"` // why its API server isn't ready
 	Konnectivity *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
@@ -143,6 +144,7 @@ type Objects struct {
 	Leaders       map[string]time.Time // when the components with a leader last renewed their Leases
 	Syncer        []kube.SyncerStatus  `json:",omitempty"`
 	SyncerRenewed time.Time            `json:",omitzero"`
+	Releases      []k0s.Release        `json:",omitempty"`
 	Upgrade       *Upgrade             `json:",omitempty"`
 	Maintenance   kube.Maintenance     `json:",omitzero"`
 	// Interrupted is a command that has ended without releasing its Lease, such as "ha-join".

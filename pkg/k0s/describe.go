@@ -25,6 +25,8 @@ type Description struct {
 	K0s         string // version on the controller that the backup comes from
 	Etcd        string
 	ConfigFiles map[string]ConfigFile // that k0s.yaml names, and that those refer to, by their paths
+	// DynamicConfig says that the cluster had dynamic configuration. The k0s.yaml in the backup may then be outdated.
+	DynamicConfig bool
 }
 
 // ConfigFile is a file that the control plane needs, such as an encryption key.
@@ -71,6 +73,7 @@ var (
 	clusterLine = regexp.MustCompile(`(?m)^cluster ([[:print:]]{1,253})$`)
 	k0sLine     = regexp.MustCompile(`(?m)^k0s (\S+)$`)
 	etcdLine    = regexp.MustCompile(`(?m)^etcd (\d+\.\d+\.[\w.-]{1,30})$`)
+	dynamicLine = regexp.MustCompile(`(?m)^dynamic-config$`)
 	fileLine    = regexp.MustCompile(`(?m)^file ([0-7]{1,4}) (\w[\w.-]*) (\w[\w.-]*) (\S*) (/[[:print:]]+)$`)
 )
 
@@ -86,6 +89,7 @@ func parseDescription(text string) Description {
 	version, _ := ParseVersion(find(k0sLine))
 	d := Description{
 		Cluster: find(clusterLine), K0s: version.String(), Etcd: find(etcdLine), ConfigFiles: map[string]ConfigFile{},
+		DynamicConfig: dynamicLine.MatchString(text),
 	}
 	for _, match := range fileLine.FindAllStringSubmatch(text, -1) {
 		mode, _ := strconv.ParseUint(match[1], 8, 32) // the pattern only matches valid ones

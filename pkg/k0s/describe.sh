@@ -1,9 +1,11 @@
-# describe prints what `k0s backup` leaves out: the cluster's name, the versions, and the files that k0s.yaml names.
-# It needs $K0S, $DATA_DIR and $CLUSTER.
+# describe prints what `k0s backup` leaves out: the cluster's name, the versions, whether the configuration is dynamic,
+# and the files that k0s.yaml names. It needs $K0S, $DATA_DIR and $CLUSTER.
 describe() {
 	printf 'cluster %s\n' "$CLUSTER"
 	echo "k0s $("$K0S" status | sed -n 's/^Version: //p')" # the binary may have been replaced since k0s started
 	echo "etcd $("$DATA_DIR/bin/etcd" --version | sed -n 's/^etcd Version: //p')"
+	! grep -qsE -- '--enable-dynamic-config(=true)?([^=]|$)' /etc/systemd/system/k0scontroller.service \
+		/etc/init.d/k0scontroller || echo dynamic-config
 	seen=
 	named_files </etc/k0s/k0s.yaml | describe_files
 }

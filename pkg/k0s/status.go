@@ -19,6 +19,7 @@ type Status struct {
 	Vars struct {
 		DataDir           string
 		StartupConfigPath string // path of k0s.yaml
+		InvocationID      string // identifies the process in k0s's Leases
 	} `json:"K0sVars"`
 	// ClusterConfig is the configuration with which the process started. Workers don't have it.
 	ClusterConfig struct {
@@ -37,6 +38,9 @@ func (s *Status) ExternalAddress() string { return s.ClusterConfig.Spec.API.Exte
 func (s *Status) Disables(component string) bool {
 	return slices.Contains(strings.Split(persistentFlags(s.Args)["disable-components"], ","), component)
 }
+
+// InstallsCharts reports whether k0s installs and uninstalls the Helm charts in its configuration.
+func (s *Status) InstallsCharts() bool { return !s.Disables("helm") }
 
 // DynamicConfig reports whether most of k0s's configuration is in the ClusterConfig object instead of k0s.yaml.
 func (s *Status) DynamicConfig() bool {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -56,7 +57,7 @@ func (o *Options) defragOutOfService(ctx context.Context, c clusterState) (done 
 	if err := op.Admit(ctx); err != nil {
 		return true, err
 	}
-	if err := op.Preflight(ctx, cp.CheckUpdate(op.Snapshot)); err != nil {
+	if err := op.Preflight(ctx, append(cp.CheckUpdate(op.Snapshot), health.LeaderChange(op.Snapshot).Errors()...)); err != nil {
 		return true, err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {

@@ -101,9 +101,21 @@ func (l *removal) checkPair(cp *controlplane.ControlPlane) error {
 func (l *removal) checkRemoval(ctx context.Context, op *operation.Operation) []error {
 	op.LoadBalancer.TolerateFailed(ctx)
 	problems := append(l.checkRemaining(op.ControlPlane, op.Snapshot), l.checkHost(ctx, op)...)
-	problems = append(problems, op.LoadBalancer.CheckRemoval(ctx)...)
+	problems = slices.Concat(problems, op.LoadBalancer.CheckRemoval(ctx), l.checkWorkloads(op))
 	servers := loadbalancer.With(op.ControlPlane.ReservedServers, l.stillServing()...)
 	return append(problems, op.LoadBalancer.CheckRunning(ctx, servers)...)
+}
+
+// checkWorkloads returns the reasons why k0s's leader must not change. They never prevent removing a controller that
+// doesn't work.
+func (l *removal) checkWorkloads(op *operation.Operation) []error {
+	s := op.Snapshot
+	member, exists := s.Etcd.Member(l.member.ID)
+	if c, _ := s.ControllerOf(member); exists && s.Etcd.Healthy(member) && c.Serving() {
+		return health.Removal(s).Errors()
+	}
+	op.WarnOfWorkloads()
+	return nil
 }
 
 // judge returns the reasons why it isn't safe to remove the member now. upgrading is the result of checking for a k0s

@@ -106,7 +106,7 @@ func check(ctx context.Context, op *operation.Operation,
 		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
-		problems = append(problems, cp.Check(op.Snapshot)...)
+		problems = slices.Concat(problems, cp.Check(op.Snapshot), op.CheckRestarts())
 		postponeNewWorkers(cp, op.Workers)
 	}
 	var syncer *syncerinstall.Installation

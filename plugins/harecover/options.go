@@ -105,6 +105,7 @@ func (o *Options) recover(ctx context.Context) error {
 	r.findings = d.describe(ctx, op.ControlPlane, o.now())
 	op.ControlPlane.WarnOfVolumes(ctx, r.survivor, machine.KubeletNames(controlplane.Machines(r.stale()))...)
 	r.assignParts(op.ControlPlane)
+	op.WarnOfWorkloads()
 	connector := o.Connector(op.Settings.Report)
 	connector.Timeout = time.Second
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {

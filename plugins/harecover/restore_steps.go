@@ -240,7 +240,7 @@ func installService(title string, cp *controlplane.ControlPlane, r *restoration)
 			return "", nil
 		},
 		Run: func(ctx context.Context) error {
-			return m.At(cp.InstallRestored(ctx, m))
+			return m.At(cp.InstallRestored(ctx, m, r.backup.Description))
 		},
 	}
 }

@@ -22,6 +22,9 @@ the command drains their Nodes. It continues without workers that are down or ca
 If k0s doesn't work with the new settings, the host gets its former settings back, and the command stops. If you
 interrupt the command, run it again.
 
+If k0s would uninstall or downgrade a Helm release, you have to type the release's name, even with --yes. In a script,
+use --confirm-releases.
+
 The command also works if etcd is full, once you've raised quota-backend-bytes. With --restart, it also works if the
 certificates have expired.
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -51,7 +52,11 @@ func updateControllers(title string, op *operation.Operation, updates []*drift.U
 			if err != nil {
 				return err
 			}
-			ordered := inOrder(updates, leader)
+			var deployer *controlplane.Controller
+			if len(health.LeaderChange(op.Snapshot)) > 0 {
+				deployer = cp.K0sLeader(ctx)
+			}
+			ordered := inOrder(updates, leader, deployer)
 			for i, u := range ordered {
 				restart := cp.Restart(u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
 				if renew {
@@ -71,10 +76,13 @@ func updateControllers(title string, op *operation.Operation, updates []*drift.U
 }
 
 // inOrder returns first the controllers that may not work, because no other one can restart until they do. The one with
-// etcd's leader comes last, so that the leadership only moves once.
-func inOrder(updates []*drift.Update, leader *controlplane.Controller) []*drift.Update {
+// etcd's leader comes last, so that the leadership only moves once. If the others would deploy different workloads, the
+// deployer is k0s's leader. It comes after them, so that its successor already has the new manifests and charts.
+func inOrder(updates []*drift.Update, leader, deployer *controlplane.Controller) []*drift.Update {
 	order := func(u *drift.Update) int {
 		switch {
+		case u.Controller == deployer: // it works, even if its update was interrupted
+			return 4
 		case u.Service.Interrupted:
 			return 0
 		case !u.Controller.Running():

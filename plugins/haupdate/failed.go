@@ -38,6 +38,7 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 	d, _ := drift.Compare(ctx, cp, nil, cp.Parallel) // the update reports the hosts that can't be compared
 	updates := slices.DeleteFunc(slices.Clone(d.Controllers), func(u *drift.Update) bool {
 		u.Upgrade = "" // a new version needs a healthy control plane
+		u.Install = u.Installation("", cp.KeptFlags()...)
 		u.Ignore(nil)
 		return !slices.Contains(names, u.Name()) || len(u.Changes) == 0 && u.Installed() && !restart
 	})
@@ -53,7 +54,8 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 	slices.SortStableFunc(updates, func(a, b *drift.Update) int {
 		return urgency(s.Etcd, a.Controller) - urgency(s.Etcd, b.Controller)
 	})
-	r := &repair{}
+	static := slices.DeleteFunc(slices.Clone(updates), (*drift.Update).UsesObject) // a repair doesn't change the object
+	r := &repair{losses: planLosses(installedReleases(s), &drift.Dynamic{}, static)}
 	var controllers []*controlplane.Controller
 	var lines []string
 	for _, u := range updates {
@@ -70,6 +72,7 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 			a := newAttempt(cp, u, nil)
 			write := step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
 			restart := cp.RestartFailed(u.Controller, write)
+			restart.Offline = step.Step{Run: a.writeManifests}
 			restart.Await = []step.Step{awaitPeerPort(cp, u.Controller)} // its API server may need the next restart
 			if err := restart.Run(ctx, cp.Report); err != nil {
 				return err

@@ -58,6 +58,7 @@ func (a *attempt) run(ctx context.Context, r *machine.Restart) error {
 		{Run: a.begin, Undo: a.finish},
 	}, r.Prepare...)
 	r.Change = step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
+	r.Offline = step.Step{Run: a.writeManifests}
 	r.Await = append(r.Await, step.Step{Run: a.awaitNode})
 	err := r.Run(ctx, a.cp.Report)
 	if a.Applied = err == nil; a.Applied {
@@ -95,15 +96,13 @@ func (a *attempt) restore(ctx context.Context) error {
 	return err
 }
 
-// write writes the new settings. k0s uses them after its next start.
+// write writes the new settings, except for manifests. k0s uses them after its next start.
 func (a *attempt) write(ctx context.Context) error {
 	if a.Entry.RunsKubelet() {
 		a.awaited = cmp.Or(a.node.Name, a.NodeName())
 	}
-	for _, f := range a.Files {
-		if err := a.PutFile(ctx, a.cp.Settings, f.Entry); err != nil {
-			return err
-		}
+	if err := a.putFiles(ctx, slices.DeleteFunc(slices.Clone(a.Files), a.isManifest)); err != nil {
+		return err
 	}
 	if a.Upgrade != "" {
 		if err := a.UseNewBinary(ctx); err != nil {
@@ -116,6 +115,15 @@ func (a *attempt) write(ctx context.Context) error {
 		}
 	}
 	return a.K0s.Reinstall(ctx, a.Install)
+}
+
+func (a *attempt) putFiles(ctx context.Context, files []machine.Copy) error {
+	for _, f := range files {
+		if err := a.PutFile(ctx, a.cp.Settings, f.Entry); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitNode waits until the host's kubelet works again.

@@ -86,7 +86,7 @@ func (o *Options) startMaintenance(ctx context.Context, op *operation.Operation)
 		return err
 	}
 	plan := "This takes " + s.name + " out of service, until you put it back.\n" + o.Losses() + outage(op, []*server{s})
-	return op.Run(ctx, startMaintenanceSteps(cp, s), ask(op, plan), func(out io.Writer, _ step.Result) {
+	return op.Run(ctx, startMaintenanceSteps(cp, s), o.ask(op, plan), func(out io.Writer, _ step.Result) {
 		fmt.Fprintf(out, "%s is out of service, and you can shut it down. To put it back, run:\n  %s\n", s.name,
 			endCommand(op, s))
 	})

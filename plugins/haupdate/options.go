@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -30,6 +31,8 @@ type Options struct {
 	rebootFlags
 	Restart bool // also restart controllers whose settings haven't changed
 
+	ConfirmedReleases []string // Helm releases that k0s may uninstall or downgrade
+
 	StartMaintenance, EndMaintenance string // a host
 }
 
@@ -42,6 +45,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddDrainFlags(flags)
 	flags.BoolVar(&o.Restart, "restart", false, "also restart k0s on controllers whose settings haven't changed, "+
 		"which renews their certificates")
+	flags.StringSliceVar(&o.ConfirmedReleases, "confirm-releases", nil,
+		"names of Helm releases that k0s may uninstall or downgrade, to skip the question about each one")
 	flags.StringVar(&o.Reboot, "reboot", "", "reboot the hosts instead: always, or if-needed")
 	flags.Lookup("reboot").NoOptDefVal = always
 	flags.StringVar(&o.Command, "run", "", "shell command to run as root on each host before its reboot")
@@ -117,7 +122,7 @@ func (o *Options) repairAndUpdate(done []*repair) func(context.Context, *operati
 		case slices.ContainsFunc(done, r.repeats):
 			return fmt.Errorf("the repair hasn't helped: to see why, run `%s`", o.WithClusterFlags("kubectl ha-status"))
 		}
-		if err := op.Repair(ctx, r.steps, ask(op, r.plan)); err != nil || o.DryRun != "none" {
+		if err := op.Repair(ctx, r.steps, o.ask(op, r.plan, r.losses...)); err != nil || o.DryRun != "none" {
 			return err
 		}
 		return op.Continue(ctx, o.repairAndUpdate(append(done, r)))
@@ -125,13 +130,16 @@ func (o *Options) repairAndUpdate(done []*repair) func(context.Context, *operati
 }
 
 // ask returns a function that shows a plan, and asks for confirmation. Without a plan, it's nil.
-func ask(op *operation.Operation, plan string) func(context.Context, *cli.Confirmer) error {
+func (o *Options) ask(op *operation.Operation, plan string, losses ...k0s.Loss) func(context.Context, *cli.Confirmer) error {
 	if plan == "" {
 		return nil
 	}
 	return func(ctx context.Context, confirmer *cli.Confirmer) error {
 		return op.Settings.Report.Prompt(func() error {
 			fmt.Fprint(confirmer.Out, plan)
+			if err := confirmLosses(ctx, confirmer, losses, o.ConfirmedReleases); err != nil {
+				return err
+			}
 			return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
 		})
 	}
@@ -161,14 +169,19 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	if len(d.Dynamic.Fields) > 0 {
 		affected = d.Controllers
 	}
-	if err := op.Preflight(ctx, machine.Problems(machine.Each(ctx, affected, o.Parallel, checkFiles))); err != nil {
+	problems := machine.Problems(machine.Each(ctx, affected, o.Parallel, checkFiles))
+	if len(drift.Changed(d.Controllers)) > 0 {
+		problems = append(problems, health.ManifestsAfterUpdate(op.Snapshot).Errors()...)
+	}
+	if err := op.Preflight(ctx, problems); err != nil {
 		return err
 	}
 	release, err := plan(ctx, op, d)
 	if err != nil {
 		return err
 	}
-	confirm := ask(op, describe(d, admins)+consequences(d, op.LoadBalancer, o.DrainFlags))
+	losses := planLosses(installedReleases(op.Snapshot), &d.Dynamic, d.Controllers)
+	confirm := o.ask(op, describe(d, admins)+consequences(d, op.LoadBalancer, o.DrainFlags), losses...)
 	return op.Run(ctx, o.steps(op, d, release, admins), confirm, func(out io.Writer, result step.Result) {
 		result.Changed += len(repairs)
 		fmt.Fprintf(out, "%s.\n", result)

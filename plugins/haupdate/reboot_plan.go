@@ -89,7 +89,7 @@ func (o *Options) reboot(ctx context.Context, op *operation.Operation) error {
 		op.ReleaseLeftoverLease(ctx)
 		return r.failures()
 	}
-	err := op.Run(ctx, r.steps(), ask(op, r.describe(ctx)), func(out io.Writer, result step.Result) {
+	err := op.Run(ctx, r.steps(), o.ask(op, r.describe(ctx)), func(out io.Writer, result step.Result) {
 		r.summarize(ctx, out, result)
 	})
 	return errors.Join(err, r.failures())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
@@ -16,6 +17,7 @@ type repair struct {
 	plan   string // for people
 	steps  []step.Step
 	renews []string // the controllers that get new certificates
+	losses []k0s.Loss
 }
 
 // repeats reports whether an earlier repair should have made this one unnecessary.

@@ -52,11 +52,11 @@ func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.
 	}
 	cause, _, _ := strings.Cut(err.Error(), "\n")
 	cp.Report.Info(cause + ": trying the settings in the cluster file")
-	desired := cp.DesiredConfig(m)
+	desired := cp.DesiredConfig(m).WithFieldsOf(m.Config, "spec.extensions") // the update asks before it changes charts
 	if err := checkFields(desired.Changes(m.Config, nil)); err != nil {
 		return err
 	}
-	if err := m.K0s.Reinstall(ctx, m.Installation("", cp.InstallFlags(m)...)); err != nil {
+	if err := m.K0s.Reinstall(ctx, m.Installation("", cp.KeptFlags()...)); err != nil {
 		return err
 	}
 	return cp.RestartBroken(m, step.Step{Run: m.ChangeConfig(desired).Run}).Run(ctx, cp.Report)

@@ -35,8 +35,9 @@ type server struct {
 	busy     bool     // it's etcd's leader, or has the virtual address
 	optional bool     // a run can continue without it
 
-	check    action // refuses if the cluster can't do without it now
-	canStart action // returns an error if its services would fail at their next start
+	unsafe   []error // why k0s's leader must not change, for a controller
+	check    action  // refuses if the cluster can't do without it now
+	canStart action  // returns an error if its services would fail at their next start
 	setMark  func(ctx context.Context, k *kube.Cluster, by string) error
 	leave    []step.Step // move its clients and pods away; their Detail functions find what prevents that
 	release  action      // runs last, right before a reboot or stop
@@ -134,7 +135,7 @@ func (s *server) run(ctx context.Context, cp *controlplane.ControlPlane, steps [
 // checkLeave returns the reasons why the host's work can't move, such as pods that would lose data.
 func (s *server) checkLeave(ctx context.Context) error {
 	_, err := step.Plan(ctx, s.leave)
-	return errors.Unwrap(err)
+	return errors.Join(append(s.unsafe, errors.Unwrap(err))...)
 }
 
 func controllerServers(_ context.Context, op *operation.Operation, drain operation.DrainFlags) []*server {
@@ -164,6 +165,9 @@ func controllerServers(_ context.Context, op *operation.Operation, drain operati
 
 func (s *server) addControllerSteps(op *operation.Operation, m *controlplane.Controller, flags operation.DrainFlags) {
 	cp, lb := op.ControlPlane, op.LoadBalancer
+	if m.Seen.Serving() {
+		s.unsafe = health.LeaderChange(op.Snapshot).Errors()
+	}
 	s.check = func(ctx context.Context) error { return cp.CheckOthers(ctx, m) }
 	s.canStart = m.CheckCanStart
 	if lb.Config.OnControllers && m.Facts.Services["keepalived"] == "active" {

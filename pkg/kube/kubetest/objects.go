@@ -26,6 +26,7 @@ func New(objects ...runtime.Object) (*fake.Clientset, *dynamicfake.FakeDynamicCl
 		{Group: "autopilot.k0sproject.io", Version: "v1beta2", Resource: "plans"}:        "PlanList",
 		{Group: "autopilot.k0sproject.io", Version: "v1beta2", Resource: "controlnodes"}: "ControlNodeList",
 		{Group: "etcd.k0sproject.io", Version: "v1beta1", Resource: "etcdmembers"}:       "EtcdMemberList",
+		{Group: "helm.k0sproject.io", Version: "v1beta1", Resource: "charts"}:            "ChartList",
 	}
 	dynamic := dynamicfake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), kinds, custom...)
 	return fake.NewClientset(typed...), dynamic

@@ -129,11 +129,11 @@ func (cp *ControlPlane) checkRunningConfig() []error {
 }
 
 // install writes the host's k0s.yaml and installs the k0s service. It can also finish an interrupted installation.
-func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile string) error {
+func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile string, flags []string) error {
 	if err := m.WriteConfig(ctx, cp.newConfig(m)); err != nil {
 		return err
 	}
-	return m.InstallService(ctx, tokenFile, cp.InstallFlags(m)...)
+	return m.InstallService(ctx, tokenFile, flags...)
 }
 
 // MarkRestored makes a host count as an existing member of the cluster with this CA fingerprint and k0s.yaml.
@@ -141,9 +141,14 @@ func (m *Controller) MarkRestored(ca string, object config.Object) {
 	m.CA, m.Config, m.EtcdData = ca, object, true
 }
 
-// InstallRestored installs the k0s service on a host with restored data of a control plane.
-func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller) error {
-	if err := cp.install(ctx, m, ""); err != nil {
+// InstallRestored installs the k0s service on a host with restored data of a control plane. If that had dynamic
+// configuration, it keeps it, for the reason in KeptFlags.
+func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller, backup k0s.Description) error {
+	flags := cp.KeptFlags()
+	if backup.DynamicConfig {
+		flags = []string{dynamicConfig}
+	}
+	if err := cp.install(ctx, m, "", flags); err != nil {
 		return err
 	}
 	return m.K0s.OwnEtcdData(ctx)

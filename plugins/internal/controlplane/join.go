@@ -58,7 +58,7 @@ func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		lines = append(lines, detail...)
+		lines = slices.Concat(lines, cp.detailManifests(m), detail)
 	}
 	return lines, nil
 }
@@ -140,7 +140,8 @@ func (cp *ControlPlane) withdrawToken(ctx context.Context, hosts []*machine.Mach
 	}))
 }
 
-// prepareJoin writes the token and k0s.yaml to all hosts that aren't members yet, and installs the k0s service.
+// prepareJoin writes the user's manifests, the token and k0s.yaml to all hosts that aren't members yet, and installs
+// the k0s service.
 func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*k0s.Token, error) {
 	newcomers, err := cp.stopNewcomers(ctx, hosts)
 	if err != nil || len(newcomers) == 0 {
@@ -160,10 +161,13 @@ func (cp *ControlPlane) prepareJoin(ctx context.Context, hosts []*Controller) (*
 				return err
 			}
 		}
+		if err := cp.copyManifests(ctx, m); err != nil {
+			return err
+		}
 		if err := m.K0s.WriteToken(ctx, *token); err != nil {
 			return err
 		}
-		return cp.install(ctx, m, k0s.TokenPath)
+		return cp.install(ctx, m, k0s.TokenPath, cp.KeptFlags())
 	})
 }
 

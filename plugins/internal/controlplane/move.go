@@ -128,7 +128,7 @@ func (cp *ControlPlane) WriteAddress(ctx context.Context, m *Controller) error {
 	if err := m.WriteConfig(ctx, m.Config); err != nil || !m.Entry.RunsKubelet() {
 		return m.At(err)
 	}
-	return m.At(m.K0s.Reinstall(ctx, m.Installation("", cp.InstallFlags(m)...)))
+	return m.At(m.K0s.Reinstall(ctx, m.Installation("", cp.KeptFlags()...)))
 }
 
 // DetailAddress describes what WriteAddress does.

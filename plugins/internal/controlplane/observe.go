@@ -121,6 +121,7 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 	defer cancel()
 	var asking sync.WaitGroup
 	asking.Go(func() { c.API, c.Konnectivity = observeAPI() })
+	asking.Go(func() { c.Workloads = m.observeWorkloads(ctx) })
 	state, err := m.K0s.State(ctx, cli.LockPath)
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))

@@ -46,7 +46,7 @@ func (cp *ControlPlane) start(ctx context.Context) error {
 	line := cp.Report.Host(m.Name())
 	if !cp.Existed() {
 		line.Update("installing")
-		if err := cp.install(ctx, m, ""); err != nil {
+		if err := cp.install(ctx, m, "", cp.InstallFlags()); err != nil {
 			return err
 		}
 	}

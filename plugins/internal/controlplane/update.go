@@ -21,10 +21,11 @@ func (cp *ControlPlane) DesiredConfig(m *Controller) config.Object {
 	return object
 }
 
-// InstallFlags returns the flags for `k0s install` that the cluster file doesn't list on the host.
-func (cp *ControlPlane) InstallFlags(m *Controller) []string {
-	const dynamicConfig = "--enable-dynamic-config"
-	if cp.File.Cluster.K0s.DynamicConfig && !slices.Contains(m.Entry.InstallFlags, dynamicConfig) {
+const dynamicConfig = "--enable-dynamic-config"
+
+// InstallFlags returns the flags for `k0s install` that the cluster file doesn't list on a host.
+func (cp *ControlPlane) InstallFlags() []string {
+	if cp.File.Cluster.K0s.DynamicConfig {
 		return []string{dynamicConfig}
 	}
 	return nil

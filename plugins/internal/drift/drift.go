@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -66,7 +68,7 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 		if !m.New && m.CA == cp.MainCA() {
 			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
-				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags(m)...), Controller: m, Config: cp.DesiredConfig(m),
+				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags()...), Controller: m, Config: cp.DesiredConfig(m),
 			})
 		}
 	}
@@ -170,9 +172,11 @@ func (u *Update) describe() []Change {
 
 // dynamic reports whether k0s's dynamic configuration is enabled on the host, and stays so.
 func (u *Update) dynamic() bool {
-	enabled := func(args []string) bool { return (&k0s.Status{Args: args}).DynamicConfig() }
-	return enabled(u.Install.Flags) && (len(u.Service.Args) == 0 || enabled(u.Service.Args))
+	return u.UsesObject() && (len(u.Service.Args) == 0 || (&k0s.Status{Args: u.Service.Args}).DynamicConfig())
 }
+
+// UsesObject reports whether k0s on the host uses the ClusterConfig object after the update.
+func (u *Update) UsesObject() bool { return (&k0s.Status{Args: u.Install.Flags}).DynamicConfig() }
 
 // compareConfig only asks k0s for its defaults if they matter, because that's slow.
 func (u *Update) compareConfig(ctx context.Context, desired, running config.Object) ([]config.Change, error) {
@@ -190,15 +194,19 @@ func (u *Update) compareConfig(ctx context.Context, desired, running config.Obje
 	return u.wanted.Changes(desired, running, defaults), nil
 }
 
-// compareDynamic reads the ClusterConfig object through the first controller that responds.
+// compareDynamic reads the ClusterConfig object through the first controller that responds. If the update turns dynamic
+// configuration on, the object may still exist from an earlier time. k0s would then use it instead of k0s.yaml.
 func (d *Drift) compareDynamic(ctx context.Context) (err error) {
-	if slices.ContainsFunc(d.Controllers, func(u *Update) bool { return !u.dynamic() }) {
+	if slices.ContainsFunc(d.Controllers, func(u *Update) bool { return !u.UsesObject() }) {
 		return nil
 	}
 	for _, u := range d.Controllers {
 		if d.Dynamic, err = u.compareObject(ctx); err == nil {
 			break
 		}
+	}
+	if apierrors.IsNotFound(err) && slices.ContainsFunc(d.Controllers, func(u *Update) bool { return !u.dynamic() }) {
+		return nil
 	}
 	return err
 }

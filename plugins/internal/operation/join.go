@@ -31,7 +31,7 @@ func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error 
 		return op.Preflight(ctx, problems)
 	}
 	join, problems := op.CheckJoin(ctx, members, g)
-	if err := op.Preflight(ctx, problems); err != nil {
+	if err := op.Preflight(ctx, append(problems, op.CheckRestarts()...)); err != nil {
 		return err
 	}
 	return op.Converge(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {

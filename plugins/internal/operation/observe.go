@@ -121,6 +121,7 @@ func ObserveObjects(ctx context.Context, api *kube.Cluster) *health.Objects {
 		func() (err error) { o.Nodes, err = api.Nodes(ctx); return err },
 		func() (err error) { o.Maintenance, err = api.Maintenance(ctx); return err },
 		func() (err error) { o.Leaders, err = api.LeaderRenewals(ctx); return err },
+		func() (err error) { o.Releases, err = api.Releases(ctx); return err },
 		func() (err error) { o.Syncer, err = api.SyncerStatuses(ctx); return err },
 		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },
 		func() error {

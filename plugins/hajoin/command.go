@@ -22,6 +22,8 @@ adds it to the file.
 Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
 in the ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags of a running controller, but no environment variables, files or hooks.
 
+New controllers get your files in k0s's manifests folder from the other controllers.
+
 All etcd members have to be healthy. HAProxy sends traffic to a new controller once its health checks pass. If a join
 fails, the command undoes it. If you interrupt the command, run it again with the same arguments, and it continues.`
 

@@ -122,6 +122,7 @@ func (o *Options) repairAndUpdate(done []*repair) func(context.Context, *operati
 		case slices.ContainsFunc(done, r.repeats):
 			return fmt.Errorf("the repair hasn't helped: to see why, run `%s`", o.WithClusterFlags("kubectl ha-status"))
 		}
+		op.WarnOfWorkloads()
 		if err := op.Repair(ctx, r.steps, o.ask(op, r.plan, r.losses...)); err != nil || o.DryRun != "none" {
 			return err
 		}

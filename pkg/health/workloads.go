@@ -181,10 +181,11 @@ func (d *diagnosis) differingCharts() Findings {
 	f := finding(ChartsDiffer, Problem, "", "the Helm charts in %s on %s aren't the installed ones", k0s.ConfigPath,
 		List(hosts))
 	f.Hosts = hosts
+	edit := byHand("To do it by hand, correct the charts in %s on %s, and restart k0s there.", k0s.ConfigPath, List(hosts))
 	return Findings{f.detail(firstLines(lines)).fix(
 		byHand("List the charts that you want to keep in spec.extensions.helm.charts in the cluster file."),
 		d.command("To apply that list", "ha-update", "--restart"),
-	).otherwise(byHand("To do it by hand, correct the charts in %s on %s, and restart k0s there.", k0s.ConfigPath, List(hosts)))}
+	).otherwise(edit)}
 }
 
 // firstLines joins lines, and shortens long lists.

@@ -57,7 +57,8 @@ func (o *Options) defragOutOfService(ctx context.Context, c clusterState) (done 
 	if err := op.Admit(ctx); err != nil {
 		return true, err
 	}
-	if err := op.Preflight(ctx, append(cp.CheckUpdate(op.Snapshot), health.LeaderChange(op.Snapshot).Errors()...)); err != nil {
+	problems := append(cp.CheckUpdate(op.Snapshot), health.LeaderChange(op.Snapshot).Errors()...)
+	if err := op.Preflight(ctx, problems); err != nil {
 		return true, err
 	}
 	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {

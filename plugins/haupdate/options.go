@@ -131,7 +131,8 @@ func (o *Options) repairAndUpdate(done []*repair) func(context.Context, *operati
 }
 
 // ask returns a function that shows a plan, and asks for confirmation. Without a plan, it's nil.
-func (o *Options) ask(op *operation.Operation, plan string, losses ...k0s.Loss) func(context.Context, *cli.Confirmer) error {
+func (o *Options) ask(op *operation.Operation, plan string,
+	losses ...k0s.Loss) func(context.Context, *cli.Confirmer) error {
 	if plan == "" {
 		return nil
 	}

@@ -139,7 +139,14 @@ func TestManifests(t *testing.T) {
 	run("an interrupted update", func(s *site) {
 		defer s.keeps(first, second)()
 		write(guide, "listed")
-		s.killedAt("update-controllers: updated", haUpdate, "--yes")
+		begun := 0
+		s.follow(haUpdate, nil, func(moment string) bool {
+			if moment == "update-controllers: saving its" {
+				begun++
+			}
+			return begun == 2
+		}, "--yes")
+		s.says(s.update(3, "--start-maintenance", first, "--dry-run"), "kubectl ha-update -f")
 		if r := s.status(1, "-f", "cluster.yaml", "-o", "json"); strings.Contains(r.stdout, string(health.ManifestsDiffer)) {
 			s.t.Error("the update's own work must not look like the user's")
 		}

@@ -202,7 +202,11 @@ func TestHelmReleases(t *testing.T) {
 	awaitVersion := func(s *site, release, version string) {
 		s.awaitCommand(first, "k0s kubectl -n kube-system get chart k0s-addon-chart-"+release+" -o 'jsonpath={.status.version}' | grep "+version)
 	}
-	// install adds a chart to the ClusterConfig object only.
+	awaitUninstalled := func(s *site, release string) {
+		s.awaitCommand(first, `[ -z "$(k0s kubectl get configmap `+release+` --ignore-not-found || echo failed)" ]`)
+	}
+	// install adds a chart to the ClusterConfig object, in place of the one from its last call. k0s can overlook a chart
+	// that it's still uninstalling, so each call needs a new name.
 	install := func(s *site, release string) {
 		s.awaitCommand(first, `k0s kubectl -n kube-system patch clusterconfig k0s --type=merge -p '{"spec": {"extensions": {"helm": {"charts": [`+
 			older+", "+chart(release, "1.0.0")+`]}}}}'`)
@@ -225,7 +229,7 @@ func TestHelmReleases(t *testing.T) {
 		check()
 		s.update(0, "--confirm-releases=base,spare")
 		awaitVersion(s, "base", "1.0.0")
-		s.awaitCommand(first, `[ -z "$(k0s kubectl get configmap spare --ignore-not-found || echo failed)" ]`)
+		awaitUninstalled(s, "spare")
 	})
 	run("dynamic configuration", func(s *site) {
 		s.writeCharts(one, true, older)
@@ -235,8 +239,8 @@ func TestHelmReleases(t *testing.T) {
 		refused(s, "release added")
 	})
 	run("a restore", func(s *site) {
-		install(s, "added")
-		defer s.keeps("added")()
+		install(s, "saved")
+		defer s.keeps("saved")()
 		s.writeCharts(one, false, older)
 		s.backup(0, "--output-file", "backup.tar.gz")
 		s.sh(first, "k0s stop && k0s reset")
@@ -244,10 +248,11 @@ func TestHelmReleases(t *testing.T) {
 		s.sh(first, "k0s status -o json | grep enable-dynamic-config")
 	})
 	run("turning it off", func(s *site) {
+		install(s, "dropped")
 		s.writeCharts(one, false, older, chart("late", "1.0.0"))
-		refused(s, "release added")
-		s.update(0, "--confirm-releases=added")
-		s.awaitCommand(first, `[ -z "$(k0s kubectl get configmap added --ignore-not-found || echo failed)" ]`)
+		refused(s, "release dropped")
+		s.update(0, "--confirm-releases=dropped")
+		awaitUninstalled(s, "dropped")
 	})
 	run("turning it on with an outdated object", func(s *site) {
 		defer s.keeps("late")()
@@ -256,8 +261,8 @@ func TestHelmReleases(t *testing.T) {
 		s.sh(first, "k0s kubectl -n kube-system get clusterconfig k0s -o yaml | grep 'name: late'")
 	})
 	run("a new controller", func(s *site) {
-		install(s, "added")
-		defer s.keeps("added")()
+		install(s, "joined")
+		defer s.keeps("joined")()
 		s.writeCharts(controller(first, second), false, older)
 		s.haJoin(0)
 		s.sh(second, "k0s status -o json | grep enable-dynamic-config")

@@ -53,6 +53,8 @@ restore)
 		if [ ! -e "$dir/files$file" ]; then
 			locate_name "$file"
 			[ ! -d "${real%/*}/" ] || (enter "${real%/*}" && rm -f "./${real##*/}")
+			# With an empty folder, k0s's leader would delete all objects of that stack.
+			case $file in "$data"/manifests/*/*.yaml) rmdir "${real%/*}" 2>/dev/null || : ;; esac
 		elif [ ! "$file" -ef "$dir/files$file" ]; then
 			locate "$file" # a symbolic link stays one
 			(

@@ -46,6 +46,18 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 	}
 }
 
+func TestGoingBackLeavesNoEmptyStack(t *testing.T) {
+	const stack = DefaultDataDir + "/manifests/app"
+	m, n := newMember(t, "/etc/k0s", stack)
+	m.write(DefaultBinary, "old binary", 0o755)
+	m.upgrade(n, stack+"/a.yaml")
+	m.replace(stack+"/a.yaml", "new")
+	_, err := n.RestoreFormer(t.Context(), ControllerService)
+	if _, missing := os.Stat(m.root + stack); err != nil || missing == nil {
+		t.Errorf("the folder is still there: %v", err)
+	}
+}
+
 // upgrade saves the settings, and replaces the binary like an update does.
 func (m *shellMachine) upgrade(n *Instance, files ...string) {
 	m.t.Helper()

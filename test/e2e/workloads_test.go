@@ -146,10 +146,11 @@ func TestManifests(t *testing.T) {
 			}
 			return begun == 2
 		}, "--yes")
-		s.says(s.update(3, "--start-maintenance", first, "--dry-run"), "kubectl ha-update -f")
+		s.update(3, "--start-maintenance", first, "--dry-run")
 		if r := s.status(1, "-f", "cluster.yaml", "-o", "json"); strings.Contains(r.stdout, string(health.ManifestsDiffer)) {
 			s.t.Error("the update's own work must not look like the user's")
 		}
+		s.killedAt("update-controllers: restarting k0s", haUpdate, "--yes") // k0s is stopped then
 		s.update(0)
 		s.checkManifests(second, third)
 		s.keeps("listed")

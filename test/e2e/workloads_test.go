@@ -174,6 +174,7 @@ func TestManifests(t *testing.T) {
 	})
 	run("a recovery", func(s *site) {
 		s.sh(second, "systemctl stop k0scontroller && rm -r /var/lib/k0s/etcd/member")
+		s.awaitCommand(first, "! k0s kubectl get --raw /readyz --request-timeout=3s")
 		s.recover(0, "--yes")
 		s.checkManifests(second)
 	})

@@ -77,12 +77,23 @@ for file; do
 done
 [ ! -d "$to/files" ] || find "$to/files" ! -type l -exec sync {} +`
 
-// KeepSettings copies k0s.yaml, the certificates and more files to a folder from KeptDataPath. Kept data may be
-// unreadable without them.
+// KeepSettings copies k0s.yaml, the certificates, the manifests and more files to a folder from KeptDataPath. Kept data
+// may be unreadable without them, and no other host may have the same manifests.
 func (n *Instance) KeepSettings(ctx context.Context, to string, more ...string) error {
-	script := shell.Script(keepSettings, append([]string{ConfigPath, n.PKI()}, more...)...).With("to", to)
+	script := shell.Script(keepSettings, append([]string{ConfigPath, n.PKI(), n.ManifestPath("")}, more...)...).With("to", to)
 	if _, err := n.Conn.Output(ctx, script, nil); err != nil {
 		return fmt.Errorf("copying k0s's settings to %s: %w", to, err)
+	}
+	return nil
+}
+
+// MovePKI does the same as KeepSettings, and then deletes the certificates, so that the host belongs to no cluster.
+func (n *Instance) MovePKI(ctx context.Context, to string) error {
+	if err := n.KeepSettings(ctx, to); err != nil {
+		return err
+	}
+	if _, err := n.Conn.Output(ctx, shell.Remove(n.PKI()), nil); err != nil {
+		return fmt.Errorf("deleting %s: %w", n.PKI(), err)
 	}
 	return nil
 }

@@ -111,6 +111,14 @@ func TestResetResolvesLinks(t *testing.T) {
 	}
 }
 
+func TestResetRefusesToDeleteBackupsThroughALink(t *testing.T) {
+	m, n := newMember(t, keptDir, DefaultDataDir+"/backups")
+	m.must(os.Symlink("../k0s/backups", m.root+BackupDir))
+	if err := n.Reset(t.Context()); err == nil || m.read(database) != "data" {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestResetRefusesWhileK0sRuns(t *testing.T) {
 	m, n := newMember(t, "/run/k0s")
 	running := shell.Format("exec 7>/run/k0s/k0s.yaml.lock && flock 7\n%s", n.resetCommand(DefaultBinary))

@@ -15,12 +15,17 @@ import (
 // without links. Running containers have their own mounts, and k0s still stops them. k0s refuses a reset while it holds
 // its lock (pkg/config/runtime.go), but that would be after the unmounting.
 //
+// The target of a link may be a whole disk, so this refuses if it also has our backups.
+//
 // etcd's own disk stays in place. k0s would delete a link to it, or unmount it, and leave the data there. A new
 // member's data would then vanish at the next boot.
 const reset = `lock=/run/k0s/k0s.yaml.lock
 [ ! -e $lock ] || flock -sn 8 8<$lock || fail "k0s is still running: stop it first"
 locate "$data" && real_data=$real && set -- "$@" --data-dir "$real"
 [ -z "$kubelet" ] || { locate "$kubelet" && real_kubelet=$real && set -- "$@" --kubelet-root-dir "$real"; }
+for kept in ` + keptDir + ` ` + BackupDir + `; do
+	[ ! -d $kept/ ] || case $(readlink -f $kept)/ in "$real_data"/*) fail "$kept is in $real_data, which k0s deletes: move it" ;; esac
+done
 etcd=${member%/*} held=/run/kubectl-ha/etcd-disk link=
 if [ -L "$etcd" ]; then
 	link=$(readlink "$etcd")
@@ -76,4 +81,13 @@ func (n *Instance) ResetScript(all bool) shell.Command {
 		parts[i] = shell.Format("(\n%s\n)", part)
 	}
 	return shell.Format("(\n%s\n%s\n) </dev/null", shell.Script(stopK0s), n.lockedData(shell.And(parts...)))
+}
+
+// ResolvedDataDir returns the folder that Reset deletes: the data directory, with all links resolved.
+func (n *Instance) ResolvedDataDir(ctx context.Context) (string, error) {
+	out, err := n.Conn.Output(ctx, shell.Script(`readlink -f -- "$1" || echo "$1"`, n.dataDir()), nil)
+	if err != nil {
+		return "", fmt.Errorf("resolving %s: %w", n.dataDir(), err)
+	}
+	return shorten(out), nil
 }

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -138,8 +139,9 @@ func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*mach
 	case l.KeepData:
 		lines = append(lines, "  "+hosts[0].Conn.Name()+": stop and disable k0s, but keep its data")
 	default:
-		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s, /etc/cni, /opt/cni)",
-			hosts[0].Conn.Name(), hosts[0].Entry.DataDirOrDefault()))
+		folders := append([]string{hosts[0].Entry.DataDirOrDefault()}, hosts[0].CNIDirs()...)
+		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s)", hosts[0].Conn.Name(),
+			strings.Join(folders, ", ")))
 	}
 	return lines
 }

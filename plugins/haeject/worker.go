@@ -153,7 +153,7 @@ func (w *worker) responds() bool { return w.node != nil && (w.node.Ready || w.no
 
 // check returns the reasons against the removal.
 func (w *worker) check(ctx context.Context, cp *controlplane.ControlPlane) []error {
-	problems := operation.CheckWorkers(cp, w.hosts())
+	problems := operation.CheckWorkers(ctx, cp, w.hosts())
 	switch m := w.host; {
 	case !m.Inspected && w.responds() && !w.AllowUnreachable:
 		problems = append(problems, fmt.Errorf("%w: its Node is ready, but k0s can't be stopped: restore SSH access, "+
@@ -164,6 +164,8 @@ func (w *worker) check(ctx context.Context, cp *controlplane.ControlPlane) []err
 	case m.Inspected && m.New && m.Active() && w.responds():
 		problems = append(problems, m.At(fmt.Errorf("k0s is running, but its data isn't in %s: set dataDir or "+
 			"--data-dir", m.Entry.DataDirOrDefault())))
+	case m.Inspected:
+		problems = append(problems, machine.Problems(m.At(m.CheckInstallation()))...)
 	}
 	if w.skipDrain() == "" {
 		_, err := w.drain("", cp).Detail(ctx)

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -101,5 +103,23 @@ func (w *workers) register() {
 		if err != nil {
 			w.t.Fatal(err)
 		}
+	}
+}
+
+func TestWorkerOfAnotherClusterIsNotReset(t *testing.T) {
+	for name, change := range map[string]func(*host.Facts){
+		"k0s with another data directory": func(f *host.Facts) {
+			f.Services[k0s.WorkerService], f.K0sArgs = "active", []string{"worker", "--data-dir=/srv/k0s"}
+		},
+		"kubeadm": func(f *host.Facts) { f.ListeningTCP[10250] = "kubelet" },
+	} {
+		w := newWorldOf(t, machinetest.ClusterFile, func(*world) {})
+		entries := machinetest.New(t, machinetest.ClusterFile).File.Cluster.Workers()
+		change(&w.Hosts[entries[0].Address()].State)
+		found, err := findWorker(t.Context(), w.op, removalOptions{Name: entries[0].Address()}, entries)
+		if err != nil || found == nil {
+			t.Fatalf("%s: got %v, %v", name, found, err)
+		}
+		machinetest.ExpectProblems(t, found.check(t.Context(), w.op.ControlPlane), "another cluster")
 	}
 }

@@ -103,7 +103,7 @@ func check(ctx context.Context, op *operation.Operation,
 	var found []error
 	if cp.Seed != nil {
 		problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx), checkNotRestoring(ctx, cp))
-		problems = append(problems, operation.CheckWorkers(cp, op.Workers)...)
+		problems = append(problems, operation.CheckWorkers(ctx, cp, op.Workers)...)
 		release, found = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), cp.File.Cluster.K0s, cp.Version())
 		problems = append(problems, found...)
 		problems = slices.Concat(problems, cp.Check(op.Snapshot), op.CheckRestarts())
@@ -115,7 +115,7 @@ func check(ctx context.Context, op *operation.Operation,
 		func() []error {
 			found := lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.ReservedServers))
 			if len(cp.Controllers()) > 0 {
-				found = append(found, lb.CheckAddress(ctx, op.Hosts())...)
+				found = slices.Concat(found, lb.CheckNotTaken(ctx, cp), lb.CheckAddress(ctx, op.Hosts()))
 			}
 			return found
 		},

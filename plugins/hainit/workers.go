@@ -18,10 +18,7 @@ import (
 // restarts k0s on one worker at a time.
 func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
 	misdirected := func() []*machine.Machine {
-		return slices.DeleteFunc(machine.Working(workers), func(m *machine.Machine) bool {
-			address, _ := kube.ServerHost(m.APIServer)
-			return m.New || lb.Internal() || config.SameAddress(address, lb.Address)
-		})
+		return machine.Filter(machine.Working(workers), func(m *machine.Machine) bool { return m.Bypasses(lb) })
 	}
 	return step.Step{
 		ID:    "repoint-workers",
@@ -40,7 +37,7 @@ func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, 
 				err := s.EachHost(ctx, []*machine.Machine{m}, func(ctx context.Context, m *machine.Machine) error {
 					line := s.Report.Host(m.Name())
 					line.Update("changing its API server")
-					err := repoint(ctx, m, lb.APIServer())
+					err := m.Repoint(ctx, lb.APIServer())
 					if err == nil {
 						line.Done("uses the load balancer")
 					}
@@ -53,20 +50,6 @@ func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, 
 			return nil
 		},
 	}
-}
-
-// repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the
-// change if it's missing. Pods keep running.
-func repoint(ctx context.Context, m *machine.Machine, server string) error {
-	service := m.Conn.Service(k0s.WorkerService)
-	if err := service.Stop(ctx); err != nil {
-		return err
-	}
-	if err := errors.Join(m.K0s.SetKubeletServer(ctx, server), service.Start(ctx)); err != nil {
-		return err
-	}
-	m.APIServer = server
-	return nil
 }
 
 // unlistedWorkers returns instructions for the workers that aren't among the hosts in the cluster file, because the

@@ -111,7 +111,7 @@ func TestCheckWorkers(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			c.change(w)
 			op := operationtest.New(t, w, nil, nil)
-			machinetest.ExpectProblems(t, operation.CheckWorkers(op.ControlPlane, op.Workers), c.want...)
+			machinetest.ExpectProblems(t, operation.CheckWorkers(t.Context(), op.ControlPlane, op.Workers), c.want...)
 		})
 	}
 }

@@ -2,14 +2,11 @@ package harecover
 
 import (
 	"context"
-	"crypto/x509"
 	"fmt"
 	"net"
 	"net/url"
 	"slices"
 	"strconv"
-
-	"k8s.io/client-go/util/cert"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -33,22 +30,14 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 		})
 	}
 	for _, h := range lb.Hosts {
-		addresses, err := lb.BackendAddresses(ctx, h)
-		if err != nil {
-			return []error{err}
-		}
-		for _, address := range addresses {
-			if slices.Contains(cp.Addresses(), address) {
-				continue
-			}
-			checks = append(checks, func(ctx context.Context) error {
-				if !machine.CompletesHandshake(ctx, h.Conn, cp.APIServerAt(address)) {
-					return nil
-				}
+		checks = append(checks, func(ctx context.Context) error {
+			address, err := lb.RunningOther(ctx, h, cp)
+			if address.IsValid() {
 				return h.At(fmt.Errorf("it forwards to the controller %s, which still runs: power that one off. To rehearse a "+
 					"restore, use another load balancer", address))
-			})
-		}
+			}
+			return err
+		})
 	}
 	ours := r.restored && cp.Seed.Starts() || slices.ContainsFunc(r.replaced, (*controlplane.Controller).Starts)
 	if !ours { // otherwise, the controllers in the file respond
@@ -77,7 +66,5 @@ func (r *restoration) servedBy(ctx context.Context, from machine.Conn, address s
 	if err != nil {
 		return false, fmt.Errorf("connecting to %s: %w", address, err)
 	}
-	authorities, err := cert.ParseCertsPEM(r.backup.CA)
-	signed := func(ca *x509.Certificate) bool { return certificate.CheckSignatureFrom(ca) == nil }
-	return slices.ContainsFunc(authorities, signed), err
+	return machine.SignedBy(certificate, r.backup.CA), nil
 }

@@ -306,6 +306,16 @@ func TestFailedRerunDoesNotStartTheFormerControlPlane(t *testing.T) {
 	}
 }
 
+func TestOtherSurvivorsKeepTheirManifests(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2", "10.10.1.2")
+	cp := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane
+	err := keepData("", w.Settings, &recovery{others: cp.Controllers()[1:]}).Run(t.Context())
+	if did := w.Hosts["10.10.1.2"].Did(); err != nil || !strings.Contains(did, "/var/lib/k0s/manifests") {
+		t.Errorf("got %v after:\n%s", err, did)
+	}
+}
+
 func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2", "10.10.1.2")

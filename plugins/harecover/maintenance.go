@@ -21,10 +21,11 @@ import (
 // planMaintenance finds the workers that are out of service, and makes the steps leave them alone. It returns an error
 // for each controller or load balancer that's out of service, because the restore would start it.
 func (r *restoration) planMaintenance(op *operation.Operation) []error {
+	if r.hasReplacedMarks(op) {
+		return nil
+	}
 	controllers := op.ControlPlane.Controllers()
-	interrupted := slices.IndexFunc(controllers, func(m *controlplane.Controller) bool {
-		return m.Note.NeedsBackup() || r.restored && m == op.ControlPlane.Seed
-	})
+	interrupted := slices.IndexFunc(controllers, func(m *controlplane.Controller) bool { return m.Note.NeedsBackup() })
 	if interrupted < 0 {
 		for _, m := range machine.Filter(op.Workers, isMarked) {
 			r.outOfService = append(r.outOfService, m.Entry.Conn.Address())
@@ -40,6 +41,12 @@ func (r *restoration) planMaintenance(op *operation.Operation) []error {
 	return nil
 }
 
+// hasReplacedMarks reports whether an interrupted run has already corrected the marks. A worker that's stopped since then
+// isn't out of service: the steps of ha-init may have stopped it.
+func (r *restoration) hasReplacedMarks(op *operation.Operation) bool {
+	return r.restored && !op.ControlPlane.Seed.Note.NeedsBackup()
+}
+
 func isMarked(worker *machine.Machine) bool { return worker.Part == machine.Ignored }
 
 // staysOutOfService reports whether a worker is out of service after the restore. If the API is down, a stopped k0s is
@@ -49,9 +56,12 @@ func staysOutOfService(worker *machine.Machine) bool {
 }
 
 // describeMaintenance returns a line for each worker that stays out of service.
-func describeMaintenance(workers []*machine.Machine) []string {
+func (r *restoration) describeMaintenance(op *operation.Operation) []string {
+	if r.hasReplacedMarks(op) {
+		return nil
+	}
 	var lines []string
-	for _, m := range machine.Filter(workers, staysOutOfService) {
+	for _, m := range machine.Filter(op.Workers, staysOutOfService) {
 		lines = append(lines, m.Entry.Conn.String()+": keep this worker out of service")
 	}
 	return lines
@@ -59,11 +69,12 @@ func describeMaintenance(workers []*machine.Machine) []string {
 
 // replaceMarks removes the marks and cordons that our commands had set when the backup was taken. It marks the workers
 // that are out of service now.
-func replaceMarks(title string, op *operation.Operation) step.Step {
+func replaceMarks(title string, op *operation.Operation, r *restoration) step.Step {
+	done := r.hasReplacedMarks(op)
 	return step.Step{
 		ID:     "replace-marks",
 		Title:  title,
-		Detail: func(context.Context) ([]string, error) { return describeMaintenance(op.Workers), nil },
+		Detail: func(context.Context) ([]string, error) { return r.describeMaintenance(op), nil },
 		Run: func(ctx context.Context) error {
 			k, err := op.ControlPlane.API(ctx)
 			if err != nil {
@@ -71,7 +82,12 @@ func replaceMarks(title string, op *operation.Operation) step.Step {
 			}
 			return errors.Join(k.ForgetMaintenance(ctx), unmarkControllers(ctx, k), markWorkers(ctx, op, k))
 		},
-	}
+	}.SkipIf(func() string {
+		if done {
+			return "already done"
+		}
+		return ""
+	})
 }
 
 // unmarkControllers leaves the marks that users have set themselves.

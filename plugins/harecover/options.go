@@ -81,7 +81,7 @@ func (o *Options) recover(ctx context.Context) error {
 	if len(op.ControlPlane.Controllers()) == 0 {
 		return cli.Preflight(op.Problems())
 	}
-	if err := op.Preflight(ctx, op.ControlPlane.CheckHosts(o.Cluster.LoadBalancer)); err != nil {
+	if err := op.Preflight(ctx, op.ControlPlane.CheckEveryHost(o.Cluster.LoadBalancer)); err != nil {
 		return err
 	}
 	d := situationOf(op.Snapshot, op.ControlPlane.Controllers())

@@ -66,6 +66,7 @@ func (o *Options) restore(ctx context.Context) error {
 	if err := op.Preflight(ctx, r.check(ctx, op, o.KeepVersion, o.PoweredOff)); err != nil {
 		return err
 	}
+	r.warnOfWorkloads(op)
 	steps := restoreSteps(op, r)
 	cp.Seed.MarkRestored(file.Fingerprint, r.config) // so that no step creates a new cluster
 	if o.DryRun != "none" && len(r.replaced) > 0 {
@@ -91,6 +92,15 @@ func (o *Options) restore(ctx context.Context) error {
 	fmt.Fprintln(o.Out, "Then it sets up the load balancer and the other hosts, like kubectl ha-init:")
 	cp.Seed.New = false
 	return o.setUp(ctx, op)
+}
+
+// warnOfWorkloads names what k0s may delete after the restore, although it's in the backup.
+func (r *restoration) warnOfWorkloads(op *operation.Operation) {
+	op.WarnOfWorkloads()
+	if r.backup.K0s == "" && !r.restored && len(op.ControlPlane.KeptFlags()) == 0 {
+		op.Settings.Report.Warn("the backup doesn't say whether its cluster had dynamic configuration: if so, first set " +
+			"spec.k0s.dynamicConfig, or k0s uninstalls the Helm releases that the backup's k0s.yaml lacks")
+	}
 }
 
 // complete sets up the other hosts, and prints the outcome.
@@ -174,7 +184,7 @@ func (r *restoration) confirm(ctx context.Context, confirmer *cli.Confirmer, op 
 	if len(counts) > 0 {
 		backup.PrintCounts(out, []string{"BACKUP", "NOW"}[:len(counts)], counts...)
 	}
-	for _, line := range slices.Concat(r.binaries.describe(), describeFiles(r.files), describeMaintenance(op.Workers)) {
+	for _, line := range slices.Concat(r.binaries.describe(), describeFiles(r.files), r.describeMaintenance(op)) {
 		fmt.Fprintln(out, line)
 	}
 	if r.restored {
@@ -247,7 +257,7 @@ func (r *restoration) checkRejoin(ctx context.Context, op *operation.Operation) 
 	noSpace := machine.Each(ctx, r.replaced, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		return m.K0s.CheckCopy(ctx)
 	})
-	return slices.Concat(machine.Problems(noSpace), operation.CheckWorkers(cp, op.Workers),
+	return slices.Concat(machine.Problems(noSpace), operation.CheckWorkers(ctx, cp, op.Workers),
 		op.LoadBalancer.Check(ctx, cp.Addresses(), nil))
 }
 

@@ -44,7 +44,7 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		endOperations("End operations in the backup", cp),
 		forgetBalancers("Forget the former load balancers", cp, r),
 		deleteObjects("Delete the objects of former controllers", cp, returning),
-		replaceMarks("Update the maintenance marks", op),
+		replaceMarks("Update the maintenance marks", op, r),
 		restartWorkers("Restart workers that need it", op, r),
 		markRestored("Mark the data as restored", cp, r),
 	}
@@ -176,7 +176,7 @@ func stopControllers(title string, s *machine.Settings, all []*controlplane.Cont
 	}
 }
 
-// moveAside keeps everything that the restore replaces: etcd's data, the certificates and the configuration files.
+// moveAside keeps everything that the restore replaces: etcd's data, certificates, manifests and configuration files.
 func moveAside(title string, s *machine.Settings, r *restoration) step.Step {
 	hosts := machine.Filter(r.files, func(h hostFiles) bool { return h.BelongsToCluster() || len(h.overwritten) > 0 })
 	to := k0s.KeptDataPath(time.Now()) // an interrupted run's folder may have other data

@@ -290,10 +290,10 @@ func deleteObjects(title string, cp *controlplane.ControlPlane, returning []*con
 	}
 }
 
-// keepData moves the etcd data of the other controllers to a place that `k0s reset` leaves alone.
+// keepData moves the etcd data and the manifests of the other controllers to a place that `k0s reset` leaves alone.
 func keepData(title string, s *machine.Settings, r *recovery) step.Step {
 	withData := func() []*controlplane.Controller {
-		return slices.DeleteFunc(r.stale(), func(m *controlplane.Controller) bool { return !m.EtcdData })
+		return machine.Filter(r.stale(), func(m *controlplane.Controller) bool { return m.EtcdData || m.BelongsToCluster() })
 	}
 	to := k0s.KeptDataPath(time.Now()) // an interrupted run's folder may have other data
 	return step.Step{
@@ -314,7 +314,10 @@ func keepData(title string, s *machine.Settings, r *recovery) step.Step {
 						return err
 					}
 				}
-				return m.K0s.MoveEtcdData(ctx, to)
+				if err := m.K0s.MoveEtcdData(ctx, to); err != nil {
+					return err
+				}
+				return m.K0s.KeepSettings(ctx, to)
 			})
 		},
 	}

@@ -1,11 +1,13 @@
 package hareset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -121,13 +123,19 @@ func observeBackups(ctx context.Context, op *operation.Operation, r *reset) (bac
 func checkDirectory(directory, hostname string, hosts []*machine.Machine) error {
 	for _, m := range hosts {
 		for _, deleted := range []string{m.Entry.DataDirOrDefault(), path.Dir(k0s.BackupDir)} {
-			if m.Facts.Hostname == hostname && strings.HasPrefix(directory+"/", deleted+"/") {
+			if m.Facts.Hostname == hostname && strings.HasPrefix(resolved(directory)+"/", resolved(deleted)+"/") {
 				return fmt.Errorf("this command deletes %s, and so it would delete its last backup: run it in another "+
 					"directory", deleted)
 			}
 		}
 	}
 	return nil
+}
+
+// resolved returns a path on this machine without links. A path that doesn't exist stays the same.
+func resolved(file string) string {
+	target, _ := filepath.EvalSymlinks(file)
+	return cmp.Or(target, file)
 }
 
 // backupNames returns the files that earlier runs have written, the newest first, and the name for a new one. The names

@@ -3,14 +3,11 @@ package hareset
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -56,9 +53,10 @@ func plan(ctx context.Context, op *operation.Operation, skipBackup bool, now tim
 	problems := slices.Concat(cp.CheckEveryHost(lb.Config), checkName(saved, cp), checkMembers(op),
 		lb.CheckOwner(ctx, cp.Addresses(), ca))
 	for _, m := range r.hosts() {
-		err := cmp.Or(checkInstallation(m), checkWorker(m, ca, cp))
+		err := cmp.Or(m.CheckInstallation(), checkWorker(m, ca, cp))
 		problems = append(problems, machine.Problems(m.At(err))...)
 	}
+	problems = append(problems, machine.Problems(machine.Each(ctx, r.workers, cp.Parallel, cp.CheckServerOf))...)
 	r.backup, err = found.choose(skipBackup, now)
 	return r, append(problems, machine.Problems(err)...)
 }
@@ -113,34 +111,6 @@ func checkMembers(op *operation.Operation) []error {
 			"file, and add that host", member))
 	}
 	return problems
-}
-
-// kubeletPort is a port that every Node listens on, in any distribution of Kubernetes.
-const kubeletPort = 10250
-
-// checkInstallation returns an error if the host has another Kubernetes than its entry describes. Then its cluster is
-// unknown.
-func checkInstallation(m *machine.Machine) error {
-	service := k0s.Status{Args: m.Facts.K0sArgs}
-	dataDir := path.Clean(cmp.Or(service.DataDir(), k0s.DefaultDataDir))
-	_, runsKubelet := m.Facts.ListeningTCP[kubeletPort]
-	otherRole := func(name string) bool {
-		state := m.Facts.Services[name]
-		return name != m.ServiceName() && state != "" && state != "absent"
-	}
-	switch {
-	case otherRole(k0s.ControllerService), otherRole(k0s.WorkerService), m.Facts.EtcdData && !m.Entry.IsController():
-		return fmt.Errorf("k0s has another role there than %s, so it may belong to another cluster: correct the cluster "+
-			"file", m.Entry.Role)
-	case len(service.Args) > 0 && dataDir != m.Entry.DataDirOrDefault():
-		return fmt.Errorf("k0s has its data in %s, so it may belong to another cluster: correct dataDir in the cluster "+
-			"file", dataDir)
-	case runsKubelet && !m.Installed():
-		return errors.New("it runs a kubelet without k0s, so it belongs to another cluster: correct the cluster file")
-	case m.BelongsToCluster() && m.Facts.K0sPath == "":
-		return errors.New("it has k0s's data, but no k0s binary to reset it with: install k0s, or set k0sInstallPath")
-	}
-	return nil
 }
 
 // checkWorker returns an error if the host is a worker of another cluster than the one with this CA. The CA isn't

@@ -97,7 +97,7 @@ func TestPlanRefusesOtherClusters(t *testing.T) {
 		"another data directory": {func(w *world) {
 			w.Hosts[cp2].State.K0sArgs = []string{"k0s", "controller", "--data-dir=/data"}
 		}, []string{"k0s has its data in /data"}},
-		"another Kubernetes": {func(w *world) { w.Hosts[cp3].State.ListeningTCP[kubeletPort] = "kubelet" },
+		"another Kubernetes": {func(w *world) { w.Hosts[cp3].State.ListeningTCP[10250] = "kubelet" },
 			[]string{"kubelet without k0s"}},
 		"block with another name": {func(w *world) { w.configure("other", machinetest.CA, cp1) },
 			[]string{`for the load balancer "other"`}},

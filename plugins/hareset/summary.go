@@ -5,6 +5,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
@@ -20,7 +21,7 @@ func (r *reset) announce(out io.Writer, lb *loadbalancer.LoadBalancer) {
 	for _, m := range r.hosts() {
 		what := "what's left of k0s, and its backups"
 		if hasK0s(m) {
-			what = "k0s with its data and backups, /etc/cni and /opt/cni"
+			what = health.List(append([]string{"k0s with its data and backups"}, m.CNIDirs()...))
 		}
 		fmt.Fprintf(out, "  %s (%s): remove %s\n", m.Name(), m.Where(), what)
 	}

@@ -28,7 +28,7 @@ func check(ctx context.Context, op *operation.Operation, drain operation.DrainFl
 		lb.CheckConfigured())); err != nil {
 		return nil, err
 	}
-	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(cp, op.Workers)...)
+	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(ctx, cp, op.Workers)...)
 	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
 	problems = append(problems, machine.Problems(err)...)
 	chooseWorkers(op, d)

@@ -26,7 +26,7 @@ func checkCluster(ctx context.Context, op *operation.Operation) []error {
 		return obstacles.Errors()
 	}
 	problems := slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot), lb.CheckConfigured(),
-		operation.CheckWorkers(cp, op.Workers))
+		operation.CheckWorkers(ctx, cp, op.Workers))
 	for _, m := range machine.Filter(cp.Controllers(), updating) {
 		problems = append(problems, fmt.Errorf("kubectl %s hasn't finished on %s: run it again first",
 			m.Seen.Unfinished.Command, m.Name()))

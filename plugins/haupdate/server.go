@@ -249,6 +249,10 @@ func workerServers(_ context.Context, op *operation.Operation, drain operation.D
 		}
 		s.name = n.Name
 		s.noteMark(n.DrainedBy)
+		if lb := op.LoadBalancer.Config; s.mark == health.MaintenanceMark && m.Bypasses(lb) { // it has missed a new address
+			repoint := func(ctx context.Context) error { return m.At(m.Repoint(ctx, lb.APIServer())) }
+			s.enter = []step.Step{{Title: "changing its API server", Run: repoint}}
+		}
 		s.setMark = func(ctx context.Context, k *kube.Cluster, by string) error { return k.MarkNode(ctx, n.Name, by) }
 		s.addNodeSteps(op.ControlPlane, m, *n, drain)
 	}

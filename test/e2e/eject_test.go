@@ -127,7 +127,7 @@ func (s *site) checkEjected(name string, left ...string) {
 // checkClean checks that the removal left no files, services or processes of k0s on the host.
 func (s *site) checkClean(name string) {
 	s.t.Helper()
-	if found := s.sh(name, "ls -A /var/lib/k0s 2>/dev/null; ls -d /etc/cni /opt/cni /etc/k0s/k0s.yaml /etc/k0s/*.token /etc/systemd/system/k0s*.service /etc/init.d/k0s* "+
+	if found := s.sh(name, "ls -A /var/lib/k0s 2>/dev/null; ls -d /etc/k0s/k0s.yaml /etc/k0s/*.token /etc/systemd/system/k0s*.service /etc/init.d/k0s* "+
 		"2>/dev/null; pgrep -a 'k0s|etcd|kube-apiserver' || true"); found != "" {
 		s.t.Errorf("leftovers on %s:\n%s", name, found)
 	}
@@ -159,6 +159,7 @@ func TestEjectUnderLoad(t *testing.T) {
 	left := without(guide, follower)
 	s.checkEjected(follower, left...)
 	s.checkClean(follower)
+	s.sh(follower, "! test -e /etc/cni && ! test -e /opt/cni")
 	if snapshots, err := filepath.Glob(s.path("etcd-*.db")); err != nil || len(snapshots) != 1 {
 		t.Errorf("snapshots: %q, %v", snapshots, err)
 	} else if info, err := os.Stat(snapshots[0]); err != nil || info.Mode().Perm() != 0o600 || info.Size() == 0 {

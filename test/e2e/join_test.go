@@ -109,7 +109,6 @@ func (s *site) joinRefused() {
 // becomes a member, but never catches up.
 func (s *site) joinCutFromMembers() {
 	joiner := s.host("cp4")
-	s.sh("cp4", "rm -rf /var/lib/k0s/images") // from $LAB_HOST_FILES; a failed join only resets a host without data
 	learned := false
 	r := s.follow(haJoin, nil, func(moment string) bool {
 		if moment == joining {

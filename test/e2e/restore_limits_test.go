@@ -18,10 +18,10 @@ import (
 
 // TestRestoreRehearsal restores the backup of a cluster with two load balancers on a spare host. The original must not notice.
 func TestRestoreRehearsal(t *testing.T) {
-	const spare, spareBalancer = "cp4", "lb3"
-	s := newSite(t, guide[0], spare, loadBalancer+":haproxy", secondBalancer+":haproxy", spareBalancer+"=4.13:haproxy")
+	const spare, spareBalancer, node = "cp4", "lb3", "worker-1"
+	s := newSite(t, guide[0], node, spare, loadBalancer+":haproxy", secondBalancer+":haproxy", spareBalancer+"=4.13:haproxy")
 	balancers := []string{loadBalancer, secondBalancer}
-	s.write(clusterFile{members: controller(guide[0]), balancers: balancers, address: s.virtualAddress()})
+	s.write(clusterFile{members: append(controller(guide[0]), worker(node)...), balancers: balancers, address: s.virtualAddress()})
 	s.mustInit()
 	const kubectl = "k0s kubectl -n " + kube.SyncerNamespace
 	s.sh(guide[0], kubectl+" create namespace "+kube.SyncerNamespace+" && "+kubectl+" create secret generic "+manifests.Secret)
@@ -36,6 +36,11 @@ func TestRestoreRehearsal(t *testing.T) {
 	}
 	before := balancerState(s)
 
+	t.Run("a new cluster with the original's load balancer", func(t *testing.T) {
+		s := s.in(t)
+		s.write(clusterFile{members: controller(spare), balancers: balancers, address: s.virtualAddress()})
+		s.says(s.haInit("--dry-run", "--write-kubeconfig="), "serves another cluster")
+	})
 	t.Run("with its own load balancer", func(t *testing.T) {
 		s := s.in(t)
 		s.write(rehearsal)
@@ -52,6 +57,14 @@ func TestRestoreRehearsal(t *testing.T) {
 		}
 		s.must(s.api().Ready(t.Context()))
 	})
+	t.Run("the original's hosts aren't the copy's", func(t *testing.T) {
+		s := s.in(t)
+		s.says(s.eject(3, node, "--dry-run"), "the same CA")
+		s.eject(3, s.host(guide[0]).Address().String(), "--dry-run")
+		s.write(clusterFile{members: append(controller(spare), worker(node)...), balancers: rehearsal.balancers})
+		s.says(s.haInit("--dry-run"), "the same CA")
+		s.says(s.recover(3, "--dry-run", restore[1]), "the same CA")
+	})
 	t.Run("without a load balancer", func(t *testing.T) {
 		s := s.in(t)
 		s.replace(spare)
@@ -67,6 +80,7 @@ func TestRestoreRehearsal(t *testing.T) {
 			}
 			return nil
 		})
+		s.sh(spare, "k0s kubectl delete node "+node)
 		s.checkUpdated()
 	})
 	t.Run("on another cluster", func(t *testing.T) {
@@ -142,5 +156,7 @@ func TestRestoreSparesHosts(t *testing.T) {
 		s.recover(0, append(restore, "--powered-off="+guide[2])...)
 		s.checkControlPlane(2)
 		s.sh(now, "! systemctl is-active k0sworker")
+		s.sh(now, "sed -i 's|server: .*|server: https://127.0.0.1:1|' /var/lib/k0s/kubelet.conf") // as if the address had changed
+		s.update(0, "--end-maintenance", now)
 	})
 }

@@ -4,10 +4,13 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
+	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -118,6 +121,28 @@ func (cp *ControlPlane) checkAddress(m *Controller, lb *config.LoadBalancer) err
 	return fmt.Errorf("%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to another "+
 		"cluster: correct one of them. To change the address, list the load balancer with the old one as a host",
 		k0s.ConfigPath, external, lb.Address)
+}
+
+// CheckServerOf returns an error if a worker with this cluster's CA uses another running control plane. A restored copy
+// and its original have the same CA and Nodes, so only the certificate of the worker's API server tells them apart: k0s
+// puts its controller's address there.
+func (cp *ControlPlane) CheckServerOf(ctx context.Context, worker *machine.Machine) error {
+	host, port := kube.ServerHost(worker.APIServer)
+	if worker.New || !cp.Existed() || cp.IsAt(host, cp.File.LoadBalancer) {
+		return nil
+	}
+	certificate, err := machine.ServingCertificate(ctx, worker.Conn, net.JoinHostPort(host, port))
+	if err != nil || slices.ContainsFunc(cp.all(), func(m *Controller) bool {
+		return m.Address.IsValid() && certificate.VerifyHostname(m.Address.String()) == nil
+	}) {
+		return nil //nolint:nilerr // the worker may still have an address from before a restore
+	}
+	ca, err := cp.Seed.Conn.ReadFile(ctx, cp.Seed.K0s.PKI("ca.crt"))
+	if err != nil || !machine.SignedBy(certificate, ca) {
+		return cp.Seed.At(err)
+	}
+	return fmt.Errorf("it's a worker of another control plane with the same CA, at %s: remove it from the cluster "+
+		"file. If this cluster is a restored copy, delete the worker's Node with `kubectl delete node`", worker.APIServer)
 }
 
 // IsAt reports whether an address belongs to the load balancer, to one of its hosts, or to a controller.

@@ -322,20 +322,23 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 }
 
 // rollBackHost stops k0s on a host that has failed to join. It only resets a host that had nothing in k0s's data
-// directory. Any other host may have pods, images and manifests from before this run.
+// directory, and has no other directory for the kubelet. Any other host may have pods, images and manifests from before
+// this run.
 func (cp *ControlPlane) rollBackHost(ctx context.Context, m *Controller) error {
 	service := m.Conn.Service(k0s.ControllerService)
 	if err := service.Stop(ctx); err != nil {
 		return err
 	}
-	if m.unused {
+	if m.unused && m.K0s.KubeletRootDir == "" {
 		return m.K0s.Reset(ctx)
 	}
 	if err := service.Disable(ctx); err != nil {
 		return err
 	}
-	cp.Report.Warn(fmt.Sprintf("%s wasn't reset, because it already had files in %s. It may have the cluster's private "+
-		"keys: solve the cause, and rerun the command. If you no longer need the host, clean it with: %s", m.Name(),
-		m.Entry.DataDirOrDefault(), machine.CleanCommand(m.Entry)))
-	return cp.moveJoinData(ctx, m)
+	cp.Report.Warn(fmt.Sprintf("%s wasn't reset, because that could delete files from before this run. It may have the "+
+		"cluster's private keys. If you don't join it again, clean it with: %s", m.Name(), machine.CleanCommand(m.Entry)))
+	if err := cp.moveJoinData(ctx, m); err != nil || !m.New {
+		return err
+	}
+	return m.K0s.MovePKI(ctx, k0s.KeptDataPath(time.Now())) // so that the next run prepares the host again
 }

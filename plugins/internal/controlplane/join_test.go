@@ -439,6 +439,9 @@ func TestFailedJoinDoesNotResetAHostThatHadData(t *testing.T) {
 		if did := h.Did(); err != nil || !order.MatchString(did) || strings.Contains(did, "k0s reset") {
 			t.Errorf("%s: got %v after:\n%s", name, err, did)
 		}
+		if moved := strings.Contains(h.Did(), "remove /var/lib/k0s/pki"); moved == strings.Contains(file, "/pki/") {
+			t.Errorf("%s: only certificates from this run may go, but moved is %v", name, moved)
+		}
 	}
 }
 

@@ -99,6 +99,12 @@ func (cp *ControlPlane) copyManifests(ctx context.Context, m *Controller) error 
 	if err != nil {
 		return err
 	}
+	for _, name := range slices.Sorted(maps.Keys(own.Files)) {
+		if !slices.ContainsFunc(members, func(member k0s.Manifests) bool { return member.Files[name] != "" }) {
+			cp.Report.Warn(fmt.Sprintf("only %s has %s: copy it to the other controllers, or delete it", m.Name(),
+				m.K0s.ManifestPath(name)))
+		}
+	}
 	missing := k0s.MissingManifests(own, members)
 	for _, name := range slices.Sorted(maps.Keys(missing)) {
 		donor := donors[missing[name]]

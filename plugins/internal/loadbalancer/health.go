@@ -3,7 +3,6 @@ package loadbalancer
 import (
 	"cmp"
 	"context"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -83,22 +82,4 @@ func (lb *LoadBalancer) Reach(
 		return other.Name(), nil
 	}
 	return "", err
-}
-
-// BackendAddresses returns the addresses of the controllers in an HAProxy's configuration file.
-func (lb *LoadBalancer) BackendAddresses(ctx context.Context, h *HAProxyMachine) ([]netip.Addr, error) {
-	if !h.installed() {
-		return nil, nil
-	}
-	current, err := lb.client(h, true).Current(ctx)
-	if err != nil {
-		return nil, h.At(err)
-	}
-	var addresses []netip.Addr
-	for _, slot := range current.Slots {
-		if slot.Address.IsValid() {
-			addresses = append(addresses, slot.Address)
-		}
-	}
-	return addresses, nil
 }

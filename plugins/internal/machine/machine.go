@@ -15,6 +15,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/client-go/util/cert"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -292,6 +294,12 @@ func ServingCertificate(ctx context.Context, from Conn, to string) (certificate 
 		return err
 	})
 	return certificate, err
+}
+
+// SignedBy reports whether a certificate is from one of the CAs in a PEM file, even if it has expired.
+func SignedBy(certificate *x509.Certificate, ca []byte) bool {
+	authorities, _ := cert.ParseCertsPEM(ca) // an invalid file has none
+	return slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool { return certificate.CheckSignatureFrom(ca) == nil })
 }
 
 func handshake(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {

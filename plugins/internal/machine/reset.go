@@ -1,8 +1,11 @@
 package machine
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -33,6 +36,34 @@ func scriptCommand(entry *config.HostEntry, flags ...string) string {
 	return shell.Join(words) + " | ssh HOST sudo sh"
 }
 
+// kubeletPort is a port that every Node listens on, in any distribution of Kubernetes.
+const kubeletPort = 10250
+
+// CheckInstallation returns an error if the host has another Kubernetes than its entry describes. Then its cluster is
+// unknown, so it must not be reset.
+func (m *Machine) CheckInstallation() error {
+	service := k0s.Status{Args: m.Facts.K0sArgs}
+	dataDir := path.Clean(cmp.Or(service.DataDir(), k0s.DefaultDataDir))
+	_, runsKubelet := m.Facts.ListeningTCP[kubeletPort]
+	otherRole := func(name string) bool {
+		state := m.Facts.Services[name]
+		return name != m.ServiceName() && state != "" && state != "absent"
+	}
+	switch {
+	case otherRole(k0s.ControllerService), otherRole(k0s.WorkerService), m.Facts.EtcdData && !m.Entry.IsController():
+		return fmt.Errorf("k0s has another role there than %s, so it may belong to another cluster: correct the cluster "+
+			"file", m.Entry.Role)
+	case len(service.Args) > 0 && dataDir != m.Entry.DataDirOrDefault():
+		return fmt.Errorf("k0s has its data in %s, so it may belong to another cluster: correct dataDir in the cluster "+
+			"file", dataDir)
+	case runsKubelet && !m.Installed():
+		return errors.New("it runs a kubelet without k0s, so it belongs to another cluster: correct the cluster file")
+	case m.BelongsToCluster() && m.Facts.K0sPath == "":
+		return errors.New("it has k0s's data, but no k0s binary to reset it with: install k0s, or set k0sInstallPath")
+	}
+	return nil
+}
+
 // Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths
 // in keep.
 func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Step {
@@ -58,8 +89,11 @@ func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Ste
 					return nil, err
 				}
 				if data {
-					lines = append(lines, fmt.Sprintf("%s: run k0s reset, which deletes %s", m.Conn.Name(),
-						m.Entry.DataDirOrDefault()))
+					folder, err := m.K0s.ResolvedDataDir(ctx)
+					if err != nil {
+						return nil, m.At(err)
+					}
+					lines = append(lines, fmt.Sprintf("%s: run k0s reset, which deletes %s", m.Conn.Name(), folder))
 				}
 				if len(leftovers) > 0 {
 					lines = append(lines, fmt.Sprintf("%s: remove %s", m.Conn.Name(), strings.Join(leftovers, ", ")))
@@ -73,13 +107,25 @@ func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Ste
 	}
 }
 
+// CNIDirs returns the folders of the pod network that a reset deletes. On a host without a kubelet, they belong to other
+// software, such as Podman.
+func (m *Machine) CNIDirs() []string {
+	if !m.Entry.RunsKubelet() {
+		return nil
+	}
+	return k0s.CNIDirs()
+}
+
 // remains reports whether the host has a k0s service or k0s data, and lists the files that `k0s reset` leaves behind.
 func (m *Machine) remains(ctx context.Context, keep []string) (data bool, leftovers []string, err error) {
 	if data, err = m.K0s.HasData(ctx); err != nil {
 		return false, nil, m.At(err)
 	}
 	leftovers, err = m.K0s.Leftovers(ctx)
-	leftovers = slices.DeleteFunc(leftovers, func(path string) bool { return slices.Contains(keep, path) })
+	if len(m.CNIDirs()) == 0 {
+		keep = slices.Concat(keep, k0s.CNIDirs())
+	}
+	leftovers = slices.DeleteFunc(leftovers, func(file string) bool { return slices.Contains(keep, file) })
 	return data || m.Installed(), leftovers, m.At(err)
 }
 

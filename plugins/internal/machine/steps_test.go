@@ -364,3 +364,20 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 		t.Errorf("no member has k0s for riscv64, so want a download; got changes %s", got)
 	}
 }
+
+func TestResetOnlyDeletesTheNetworkPluginOfHostsWithPods(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	for _, m := range w.Machines() {
+		h := w.Hosts[m.Entry.Address()]
+		h.Answer = func(command string) (string, error) {
+			if strings.HasPrefix(command, "for f in") {
+				return "/etc/cni\n" + k0s.ConfigPath, nil
+			}
+			return "", nil
+		}
+		err := machine.Reset("", w.Settings, []*machine.Machine{m}).Run(t.Context())
+		if did := h.Did(); err != nil || strings.Contains(did, "/etc/cni") != (m.Entry.Role != config.RoleController) {
+			t.Errorf("%s: got %v after:\n%s", m.Entry.Role, err, did)
+		}
+	}
+}

@@ -77,7 +77,7 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 
 	problems := op.Problems()
 	problems = append(problems, op.CheckHosts()...)
-	problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx), CheckWorkers(cp, op.Workers))
+	problems = slices.Concat(problems, cp.CheckK0s(), cp.CheckFiles(ctx), CheckWorkers(ctx, cp, op.Workers))
 	for _, m := range machine.FilterNew(op.Workers) {
 		problems = append(problems, machine.Problems(m.CheckNodeName(op.Snapshot.Objects.Nodes))...)
 	}

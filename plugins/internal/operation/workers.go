@@ -178,8 +178,8 @@ func printRemaining(out io.Writer, remaining []string) {
 func indented(text string) string { return "  - " + strings.ReplaceAll(text, "\n", "\n    ") }
 
 // CheckWorkers returns the problems with k0s installations that already exist on the workers.
-func CheckWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
-	var problems []error
+func CheckWorkers(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
+	problems := machine.Problems(machine.Each(ctx, machine.Working(workers), cp.Parallel, cp.CheckServerOf))
 	for _, m := range machine.Working(workers) {
 		if m.Facts.Services[k0s.ControllerService] == "active" {
 			problems = append(problems, m.At(fmt.Errorf("k0s runs as a controller, not as a worker: correct the host's "+

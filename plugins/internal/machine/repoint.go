@@ -1,0 +1,30 @@
+package machine
+
+import (
+	"context"
+	"errors"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// Bypasses reports whether a worker's kubelet connects to another address than that of the load balancer.
+func (m *Machine) Bypasses(lb *config.LoadBalancer) bool {
+	address, _ := kube.ServerHost(m.APIServer)
+	return m.Inspected && !m.New && !lb.Internal() && !config.SameAddress(address, lb.Address)
+}
+
+// Repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the
+// change if it's missing. Pods keep running.
+func (m *Machine) Repoint(ctx context.Context, server string) error {
+	service := m.Conn.Service(k0s.WorkerService)
+	if err := service.Stop(ctx); err != nil {
+		return err
+	}
+	if err := errors.Join(m.K0s.SetKubeletServer(ctx, server), service.Start(ctx)); err != nil {
+		return err
+	}
+	m.APIServer = server
+	return nil
+}

@@ -49,14 +49,16 @@ func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc) {
 	m.Inspect(ctx, connect, func(ctx context.Context) error {
 		m.status = m.askStatus(ctx)
 		err := m.identify(ctx)
-		m.New, m.unused = m.CA == "" && !m.Running(), false
-		if err != nil || !m.New {
-			return err
-		}
-		hasData, err := m.K0s.HasData(ctx)
-		m.unused = err == nil && !hasData
+		m.New = m.CA == "" && !m.Running()
+		m.unused = err == nil && m.New && m.lacksData(ctx)
 		return err
 	})
+}
+
+// lacksData reports whether k0s's data directory is known to be empty.
+func (m *Controller) lacksData(ctx context.Context) bool {
+	found, err := m.K0s.HasData(ctx)
+	return err == nil && !found
 }
 
 // identify finds out which cluster the host belongs to, its address there, its configuration, and what data it has.

@@ -84,14 +84,7 @@ func TestMountsAndLinks(t *testing.T) {
 		defer s.mountVolumes(cp3, "/var/lib/k0s/kubelet")()
 		defer checkShare(s, cp3, 0)
 		s.sh(cp3, "systemctl stop ssh")
-		r := s.eject(0, cp3, "--yes", "--allow-unreachable", "--skip-snapshot")
-		advice := regexp.MustCompile(`kubectl ha-reset (.*) \| ssh HOST sudo sh`).FindStringSubmatch(r.stdout)
-		if advice == nil {
-			s.t.Fatal("the output must say how to clean the host")
-		}
-		script := s.run(s.t.Context(), haReset, strings.Fields(advice[1])...).stdout
-		_, err := s.host(cp3).Exec(s.t.Context(), "sudo sh", strings.NewReader(script))
-		s.must(err)
+		s.cleanAsAdvised(cp3, s.eject(0, cp3, "--yes", "--allow-unreachable", "--skip-snapshot"))
 		s.checkClean(cp3)
 	})
 	run("recover", func(s *site) {
@@ -116,7 +109,9 @@ func TestMountsAndLinks(t *testing.T) {
 		defer s.mountVolumes(cp2, "/mnt/disk/kubelet")()
 		file.members[1].more = []string{"kubeletRootDir: /disklink/kubelet"}
 		s.write(clusterFile{members: file.members[:2]})
-		s.haJoin(1, "--timeout=20s")
+		r := s.haJoin(1, "--timeout=20s")
+		s.sh(cp2, "test -e /mnt/disk/kubelet/stacked/data") // it was there before the join
+		s.cleanAsAdvised(cp2, r)
 		s.sh(cp2, "! test -e /mnt/disk/kubelet")
 	})
 	run("reset", func(s *site) {
@@ -128,6 +123,18 @@ func TestMountsAndLinks(t *testing.T) {
 		s.checkClean(cp1)
 		s.says(s.reset(0, confirmed), "Nothing changed")
 	})
+}
+
+// cleanAsAdvised runs the command for cleaning a host that another command has printed.
+func (s *site) cleanAsAdvised(name string, r result) {
+	s.t.Helper()
+	advice := regexp.MustCompile(`kubectl ha-reset (.*) \| ssh HOST sudo sh`).FindStringSubmatch(r.stdout + r.stderr)
+	if advice == nil {
+		s.t.Fatal("the output must say how to clean the host")
+	}
+	script := s.run(s.t.Context(), haReset, strings.Fields(advice[1])...).stdout
+	_, err := s.host(name).Exec(s.t.Context(), "sudo sh", strings.NewReader(script))
+	s.must(err)
 }
 
 // mountVolumes mounts /srv/pv in a kubelet's directory: twice at one place, and once with a space in the path, a mount

@@ -53,8 +53,8 @@ func ManifestsAfterUpdate(s *Snapshot) Findings {
 	for i, f := range findings {
 		if slices.ContainsFunc(d.leaders(), func(c Controller) bool { return len(c.Workloads.Planned) > 0 }) {
 			findings[i].Message = "after the update, " + f.Message
-			findings[i].Fix = append(f.Fix, byHand("In %s, list the same manifests in the files of every controller.",
-				d.Selection.file()))
+			findings[i].Fix = append(findings[i].Fix, byHand(
+				"In %s, list the same manifests in the files of every controller.", d.Selection.file()))
 		}
 	}
 	return append(d.unknownManifests(), findings...)

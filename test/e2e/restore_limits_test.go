@@ -60,7 +60,7 @@ func TestRestoreRehearsal(t *testing.T) {
 	t.Run("the original's hosts aren't the copy's", func(t *testing.T) {
 		s := s.in(t)
 		s.says(s.eject(3, node, "--dry-run"), "the same CA")
-		s.eject(3, s.host(guide[0]).Address().String(), "--dry-run")
+		s.eject(1, s.host(guide[0]).Address().String(), "--dry-run") // the copy no longer knows it
 		s.write(clusterFile{members: append(controller(spare), worker(node)...), balancers: rehearsal.balancers})
 		s.says(s.haInit("--dry-run"), "the same CA")
 		s.says(s.recover(3, "--dry-run", restore[1]), "the same CA")

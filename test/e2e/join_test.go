@@ -133,7 +133,7 @@ func (s *site) joinCutFromMembers() {
 	if err := joiner.Heal(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	if left := s.sh("cp4", "ls -A /var/lib/k0s/etcd /var/lib/k0s/pki 2>/dev/null; systemctl is-active --quiet k0scontroller && echo k0s runs; true"); left != "" {
+	if left := s.sh("cp4", "find /var/lib/k0s/etcd /var/lib/k0s/pki -mindepth 1 2>/dev/null; systemctl is-active --quiet k0scontroller && echo k0s runs; true"); left != "" {
 		s.t.Errorf("leftovers on the host: %s", left)
 	}
 }

@@ -63,17 +63,12 @@ func plan(ctx context.Context, op *operation.Operation, skipBackup bool, now tim
 
 // readConfigMap returns the cluster file in the ConfigMap kubectl-ha. It's nil if the API is down, or has no valid one.
 func readConfigMap(ctx context.Context, cp *controlplane.ControlPlane) *config.File {
-	ctx, cancel := cp.WithPatience(ctx)
-	defer cancel()
-	k, err := cp.API(ctx)
-	if err != nil || !cp.Seed.Seen.Serving() {
-		return nil // the other checks don't need the API
-	}
-	text, _ := k.Note(ctx) // an empty text is invalid
-	saved, err := config.ParseConfigMap(controlplane.ConfigMap, []byte(text))
-	if err != nil {
+	if !cp.Seed.Seen.Serving() {
 		return nil
 	}
+	ctx, cancel := cp.WithPatience(ctx)
+	defer cancel()
+	saved, _ := cp.SavedFile(ctx) // the other checks don't need the API
 	return saved
 }
 

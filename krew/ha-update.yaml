@@ -10,7 +10,7 @@ spec:
   description: |
     Applies the k0s version and settings in the cluster file to one controller
     after the other, while clients use the others. If k0s doesn't work with the
-    new settings, the controller gets its former ones back. It also renews
+    new settings, the controller gets its previous ones back. It also renews
     certificates, and patches and reboots hosts.
   caveats: |
     The plugin connects to hosts over SSH, with the same keys and known_hosts as ssh.

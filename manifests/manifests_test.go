@@ -186,7 +186,7 @@ func TestRolesAreMinimal(t *testing.T) {
 		}
 	}
 	want := map[string][]string{
-		"kube-system": {kube.OperationLease, kube.NoteName},
+		"kube-system": {kube.OperationLease, kube.ConfigMapName},
 		"default":     nil,
 		"kubectl-ha":  {kube.SyncerLease, syncer.StatusConfigMap},
 	}

@@ -40,8 +40,8 @@ type Controller struct {
 type etcdRole string
 
 const (
-	voter        etcdRole = "voter"
-	formerMember etcdRole = "removed"
+	voter          etcdRole = "voter"
+	previousMember etcdRole = "removed"
 )
 
 func readEtcdMember(object any) (Controller, error) {
@@ -62,13 +62,13 @@ func readEtcdMember(object any) (Controller, error) {
 	case member.Joined:
 		c.Role = voter
 	case member.Left:
-		c.Role = formerMember
+		c.Role = previousMember
 	}
 	return c, nil
 }
 
 // desired returns the controllers that should be in HAProxy, including those that don't have an address yet. It ignores
-// their health, which HAProxy checks itself. If two have the same address, such as a former member and the new one on
+// their health, which HAProxy checks itself. If two have the same address, such as a previous member and the new one on
 // the same host, it returns the one that isn't leaving, because HAProxy can't distinguish them.
 func desired(members []Controller) []Controller {
 	slices.SortFunc(members, func(a, b Controller) int { return strings.Compare(a.Name, b.Name) })

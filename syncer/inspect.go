@@ -62,7 +62,7 @@ func (i *inspector) run(ctx context.Context) {
 
 func (i *inspector) inspect(ctx context.Context, controllers []Controller) error {
 	members := slices.DeleteFunc(slices.Clone(controllers), func(c Controller) bool {
-		return c.Role == formerMember || !c.Address.IsValid()
+		return c.Role == previousMember || !c.Address.IsValid()
 	})
 	for _, before := range i.inspected {
 		if nameAt(members, before.Address) != before.Name {
@@ -85,7 +85,7 @@ func (i *inspector) inspect(ctx context.Context, controllers []Controller) error
 func (i *inspector) readQuota(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	note, err := kube.ReadNote(ctx, i.configMaps)
+	note, err := kube.ReadConfigMap(ctx, i.configMaps)
 	if err != nil {
 		return err
 	}

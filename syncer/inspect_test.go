@@ -94,7 +94,7 @@ func TestInspect(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			api := &kube.Cluster{Client: fake.NewClientset()}
-			if err := api.WriteNote(t.Context(), kube.Note{EtcdQuota: c.quota}); err != nil {
+			if err := api.WriteConfigMap(t.Context(), kube.ConfigMap{EtcdQuota: c.quota}); err != nil {
 				t.Fatal(err)
 			}
 			i := &inspector{metrics: newMetrics(), configMaps: api.ConfigMaps()}
@@ -117,7 +117,7 @@ func TestInspect(t *testing.T) {
 				t.Errorf("while the API server is down: got %q and %v", got, err)
 			}
 
-			controllers[0].Role = formerMember
+			controllers[0].Role = previousMember
 			err = i.inspect(t.Context(), controllers)
 			if got := scrape(i.metrics); err != nil || strings.Contains(got, "cp1") {
 				t.Errorf("after the controller's removal: got %v and\n%s", err, got)

@@ -218,14 +218,14 @@ func (t *reporter) write(ctx context.Context, lb LoadBalancer, status Status) er
 		return err
 	}
 	// Delete the status of load balancers that no longer exist. Nothing else would do that.
-	former := map[string]any{}
+	previous := map[string]any{}
 	for key := range written.Data {
 		if !slices.ContainsFunc(t.balancers, func(lb LoadBalancer) bool { return lb.key() == key }) {
-			former[key] = nil
+			previous[key] = nil
 		}
 	}
-	if len(former) > 0 {
-		_, err = t.patch(ctx, former)
+	if len(previous) > 0 {
+		_, err = t.patch(ctx, previous)
 	}
 	return err
 }

@@ -71,7 +71,7 @@ func TestReadEtcdMember(t *testing.T) {
 		want   Controller
 	}{
 		"a member":                   {joined("True"), Controller{Address: ip("10.0.0.1"), Role: voter}},
-		"removed from etcd":          {joined("False"), Controller{Address: ip("10.0.0.1"), Role: formerMember, Leaving: true}},
+		"removed from etcd":          {joined("False"), Controller{Address: ip("10.0.0.1"), Role: previousMember, Leaving: true}},
 		"unknown role":               {joined("Unknown"), Controller{Address: ip("10.0.0.1")}},
 		"requested to leave":         {leaving, Controller{Address: ip("10.0.0.1"), Leaving: true}},
 		"being deleted":              {deleted, Controller{Address: ip("10.0.0.1"), Leaving: true}},

@@ -196,9 +196,9 @@ func (c *completion) statsPort() int {
 func (c *completion) address() {
 	external := canonical(c.Cluster.K0s.Config.ExternalAddress())
 	line := c.lines["lb address"]
-	former := "" // the address of a single controller, which the load balancer's address replaces
+	previous := "" // the address of a single controller, which the load balancer's address replaces
 	if (c.lb.Address != "" || len(c.lb.Hosts) > 0) && c.lb.Address != external && c.isControllers(external) {
-		former, external = external, ""
+		previous, external = external, ""
 	}
 	switch {
 	case c.lb.Address == "" && external != "":
@@ -215,9 +215,9 @@ func (c *completion) address() {
 		c.fail(line, "spec.address", "%s has to be the same as spec.k0s.config.spec.api.externalAddress in line %d, "+
 			"which is %s: correct or remove one of them", c.lb.Address, c.lines["k0s externalAddress"], external)
 	}
-	if former != "" {
+	if previous != "" {
 		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "%s belongs to a "+
-			"controller, so k0s gets the load balancer's address %s instead: write that here, too", former, c.lb.Address)
+			"controller, so k0s gets the load balancer's address %s instead: write that here, too", previous, c.lb.Address)
 	}
 	for i, h := range c.Cluster.Hosts {
 		switch {

@@ -95,7 +95,7 @@ func (h *HostEntry) ShowFlag(name, value string) string {
 			text = item
 		}
 		plain := plainFlags.MatchString(name) || plainValues.MatchString(text)
-		if isPair && strings.Contains(written, key+"=") { // its former value is as secret as the new one
+		if isPair && strings.Contains(written, key+"=") { // its previous value is as secret as the new one
 			plain = false
 		}
 		switch {

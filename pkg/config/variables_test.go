@@ -85,10 +85,10 @@ func TestHooksAreShownAsWritten(t *testing.T) {
 	}
 }
 
-func TestChangesHideNewAndFormerSecrets(t *testing.T) {
+func TestChangesHideNewAndPreviousSecrets(t *testing.T) {
 	k := mustParseWithSecrets(t, fileWithSecrets).Cluster.K0s
 	running, err := ParseObject([]byte(`spec:
-  api: {externalAddress: 10.0.0.1, extraArgs: {event-ttl: 1h, a: 41, c: former, d: removed}}
+  api: {externalAddress: 10.0.0.1, extraArgs: {event-ttl: 1h, a: 41, c: previous, d: removed}}
   network: {controlPlaneLoadBalancing: {keepalived: {vrrpInstances: [{authPass: 1234}]}}}`))
 	if err != nil {
 		t.Fatal(err)
@@ -109,7 +109,7 @@ func TestShowFlag(t *testing.T) {
 	h := mustParseWithSecrets(t, fileWithSecrets).Cluster.Hosts[0]
 	for flag, want := range map[string]string{
 		"labels=code=42,zone=a":                  "code=***,zone=a",
-		"labels=code=former,old=former":          "code=***,old=***",
+		"labels=code=previous,old=previous":      "code=***,old=***",
 		"labels=code=41":                         "code=***",
 		"cri-socket=remote:hunter3":              "***",
 		"cri-socket=Zm9ybWVy==":                  "***",

@@ -129,7 +129,7 @@ func (h *realHAProxy) Start(context.Context) error {
 	defer h.mu.Unlock()
 	h.cmd, h.exited = exec.Command(haproxyPath(), "-W", "-db", "-f", h.fileToLoad()), make(chan struct{})
 	h.cmd.Stdout, h.cmd.Stderr = &h.log, &h.log
-	// HAProxy signals its former workers. Its own process group keeps these signals away from the test.
+	// HAProxy signals its previous workers. Its own process group keeps these signals away from the test.
 	h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := h.cmd.Start(); err != nil {
 		return err

@@ -136,22 +136,22 @@ func (d *diagnosis) moved(c Controller) *Finding {
 		return new(finding(AddressWrong, Problem, c.Name, "no interface of %s has the address %s", c.Name, c.Address).
 			fix(correct))
 	}
-	former := c.PeerAddress.String()
+	previous := c.PeerAddress.String()
 	member, found := c.Member(d.Etcd.Members)
 	switch {
 	case !c.EtcdData:
 		return nil
 	case found && !member.HasAddress(c.Address):
-		former = member.PeerHost()
+		previous = member.PeerHost()
 	case !c.PeerAddress.IsValid() || c.PeerAddress == c.Address:
 		return nil
 	}
-	if slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return a.String() == former }) {
-		f := finding(AddressWrong, Problem, c.Name, "etcd uses the address %s for %s, not %s", former, c.Name, c.Address)
+	if slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return a.String() == previous }) {
+		f := finding(AddressWrong, Problem, c.Name, "etcd uses the address %s for %s, not %s", previous, c.Name, c.Address)
 		return new(f.fix(correct))
 	}
 	f := finding(AddressChanged, Problem, c.Name, "the IP address has changed on "+theHosts+"%s", d.quorumLoss()).
-		detail(fmt.Sprintf("%s has %s now, but its etcd member has %s.", c.Name, c.Address, former))
+		detail(fmt.Sprintf("%s has %s now, but its etcd member has %s.", c.Name, c.Address, previous))
 	if !d.Etcd.HasQuorum() {
 		return new(f.fix(d.command("To continue with the most recent data", "ha-recover")))
 	}

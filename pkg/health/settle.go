@@ -25,8 +25,8 @@ func Unsettled(s *Snapshot, except func(Controller) bool) (what string, limit ti
 	quorum := mayGetQuorum(s, trying)
 	var names []string
 	for _, c := range trying {
-		if patience := c.patience(s.Etcd, quorum); patience > 0 && !except(c) {
-			names, limit = append(names, c.Name), max(limit, patience)
+		if timeout := c.timeout(s.Etcd, quorum); timeout > 0 && !except(c) {
+			names, limit = append(names, c.Name), max(limit, timeout)
 		}
 	}
 	switch {
@@ -81,9 +81,9 @@ func mayGetQuorum(s *Snapshot, trying []Controller) bool {
 	return s.Etcd.HasQuorum() || running >= etcd.Quorum(voters) || slices.ContainsFunc(trying, isAlone)
 }
 
-// patience returns how long it can take until a controller is ready. If etcd can't get a quorum, that's only until its
+// timeout returns how long it can take until a controller is ready. If etcd can't get a quorum, that's only until its
 // member has started.
-func (c Controller) patience(state etcd.State, quorum bool) time.Duration {
+func (c Controller) timeout(state etcd.State, quorum bool) time.Duration {
 	switch {
 	case !quorum && (c.MemberID != 0 || c.AwaitsPeers):
 		return 0

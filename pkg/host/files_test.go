@@ -425,7 +425,7 @@ func TestLockExpiresWithoutBeats(t *testing.T) {
 	}
 	defer silent.Close()
 	defer beats.Close()
-	script := shell.Script(lockScript).With("path", path).With("wait", 0).With("holder", "me").With("patience", 1).String()
+	script := shell.Script(lockScript).With("path", path).With("wait", 0).With("holder", "me").With("timeout", 1).String()
 	holder := exec.CommandContext(t.Context(), "sh", "-c", script)
 	holder.Stdin = silent
 	if _, err := beats.WriteString("x"); err != nil {

@@ -43,7 +43,7 @@ func (n *Instance) CheckCopy(ctx context.Context) error {
 // appears once it's complete. It contains the targets of links, because a link would be no copy.
 const keep = `keep() {
 	mkdir -p -m 0700 "${1%/*}" && scratch "${1%/*}/.keeping-" &&
-		cp -RLp $2 "$member" "$part/member" && rm -f "$part/member/` + noteName + `" &&
+		cp -RLp $2 "$member" "$part/member" && rm -f "$part/member/` + checkpointName + `" &&
 		find "$part" -exec sync {} + && place "$part" "$1" && disclaim "$part" && sync "${1%/*}"
 }
 `
@@ -110,9 +110,9 @@ chown -hR "$(stat -c %u:%g "$member/snap")" "$member"
 [ $code -eq 143 ] || exit $code`
 
 // IsolateEtcd runs the host's etcd without the other members, until the reader ends. etcd then has only this member. It
-// only listens on the loopback interface, and both of its ports need a client certificate. The note stays with the
+// only listens on the loopback interface, and both of its ports need a client certificate. The checkpoint stays with the
 // data.
-func (n *Instance) IsolateEtcd(ctx context.Context, name string, note Note, until io.Reader) error {
+func (n *Instance) IsolateEtcd(ctx context.Context, name string, checkpoint Checkpoint, until io.Reader) error {
 	pki := func(file string) string { return n.PKI("etcd", file) }
 	const clients = "https://127.0.0.1:2379"
 	script := shell.Script(isolate,
@@ -122,7 +122,7 @@ func (n *Instance) IsolateEtcd(ctx context.Context, name string, note Note, unti
 		"--listen-peer-urls", "https://127.0.0.1:2380", "--peer-client-cert-auth",
 		"--peer-trusted-ca-file", pki("ca.crt"), "--peer-cert-file", pki("peer.crt"), "--peer-key-file", pki("peer.key"),
 		"--quota-backend-bytes", "-1", "--log-level", "error")
-	if err := n.withNote(ctx, note, script, until); err != nil {
+	if err := n.withCheckpoint(ctx, checkpoint, script, until); err != nil {
 		return fmt.Errorf("running etcd without the other members: %w", err)
 	}
 	return nil
@@ -146,9 +146,9 @@ done
 wait $stopping`
 
 // Halt stops the controller's service within seconds, although etcd has lost its quorum. Its data survives, like after
-// a power failure. The note stays with the data.
-func (n *Instance) Halt(ctx context.Context, note Note) error {
-	if err := n.withNote(ctx, note, shell.Script(halt), nil); err != nil {
+// a power failure. The checkpoint stays with the data.
+func (n *Instance) Halt(ctx context.Context, checkpoint Checkpoint) error {
+	if err := n.withCheckpoint(ctx, checkpoint, shell.Script(halt), nil); err != nil {
 		return fmt.Errorf("stopping k0s: %w", err)
 	}
 	return nil

@@ -38,7 +38,7 @@ func (m *shellMachine) linkEtcd() {
 	m.must(os.Symlink(m.root+"/disk", m.root+etcdDir))
 }
 
-func TestNoteOnlyCountsWhileItMatches(t *testing.T) {
+func TestCheckpointOnlyCountsWhileItMatches(t *testing.T) {
 	for name, c := range map[string]struct {
 		since            func(*shellMachine)
 		cluster          string
@@ -50,11 +50,11 @@ func TestNoteOnlyCountsWhileItMatches(t *testing.T) {
 		"another cluster":      {func(*shellMachine) {}, "theirs", false, false},
 	} {
 		m, n := newMember(t)
-		m.must(n.Halt(t.Context(), Note{Cluster: "ours", Index: 7}))
+		m.must(n.Halt(t.Context(), Checkpoint{Cluster: "ours", Index: 7}))
 		c.since(m)
-		note, err := n.Note(t.Context(), c.cluster)
-		if err != nil || (note != nil) != c.found || c.found && (note.Unchanged != c.unchanged || note.Index != 7) {
-			t.Errorf("%s: got %+v, %v", name, note, err)
+		checkpoint, err := n.Checkpoint(t.Context(), c.cluster)
+		if err != nil || (checkpoint != nil) != c.found || c.found && (checkpoint.Unchanged != c.unchanged || checkpoint.Index != 7) {
+			t.Errorf("%s: got %+v, %v", name, checkpoint, err)
 		}
 	}
 }
@@ -77,12 +77,12 @@ func TestIsolatedEtcdNeedsCertificates(t *testing.T) {
 	open, end, err := os.Pipe()
 	m.must(err)
 	defer end.Close()
-	m.must(n.IsolateEtcd(t.Context(), "cp1", Note{}, open))
+	m.must(n.IsolateEtcd(t.Context(), "cp1", Checkpoint{}, open))
 	if args := m.read(wal); strings.Contains(args, "http:") || strings.Count(args, "client-cert-auth") != 2 {
 		t.Errorf("got %s", args)
 	}
-	if note, err := n.Note(t.Context(), ""); err != nil || note == nil || !note.Unchanged {
-		t.Errorf("the note must match the data as etcd has left it: %+v, %v", note, err)
+	if checkpoint, err := n.Checkpoint(t.Context(), ""); err != nil || checkpoint == nil || !checkpoint.Unchanged {
+		t.Errorf("the checkpoint must match the data as etcd has left it: %+v, %v", checkpoint, err)
 	}
 }
 

@@ -64,10 +64,10 @@ func (n *Instance) readCertificate(ctx context.Context, name string) (*x509.Cert
 	return certificate, nil
 }
 
-// MoveCertificates adds ".former" to the names of certificates and their keys, so that k0s creates new ones.
+// MoveCertificates adds ".previous" to the names of certificates and their keys, so that k0s creates new ones.
 func (n *Instance) MoveCertificates(ctx context.Context, names []string) error {
 	const script = `for name; do for file in "$name.crt" "$name.key"; do
-	[ ! -e "$file" ] || mv -fT -- "$file" "$file.former" || exit
+	[ ! -e "$file" ] || mv -fT -- "$file" "$file.previous" || exit
 done; done`
 	if _, err := n.Conn.Output(ctx, shell.Script(script, names...), nil); err != nil {
 		return fmt.Errorf("moving etcd's certificates: %w", err)
@@ -78,7 +78,7 @@ done; done`
 // RestoreCertificates moves those certificates back that k0s hasn't created again.
 func (n *Instance) RestoreCertificates(ctx context.Context, names []string) error {
 	const script = `for name; do [ -e "$name.crt" ] || for file in "$name.key" "$name.crt"; do
-	[ ! -e "$file.former" ] || mv -fT -- "$file.former" "$file" || exit
+	[ ! -e "$file.previous" ] || mv -fT -- "$file.previous" "$file" || exit
 done; done`
 	if _, err := n.Conn.Output(ctx, shell.Script(script, names...), nil); err != nil {
 		return fmt.Errorf("restoring etcd's certificates: %w", err)

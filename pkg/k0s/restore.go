@@ -81,9 +81,9 @@ remove "$member.part" && mkdir -p "${member%/*}" && mv "$staged/data/etcd/member
 	remove "$staged/data/etcd" "$member" && cp -a --remove-destination "$staged/data"/* "$data" &&
 	find "$data/pki" "$member.part" -exec sync {} + && echo && mv -T "$member.part" "$member" && sync "${member%/*}/"`
 
-// Restore makes the backup from StageRestore the data of a host that has no etcd data. The note stays with the data.
-func (n *Instance) Restore(ctx context.Context, note Note) error {
-	script := shell.Format("(member=$staged/data/etcd/member\n%s) || exit 1\n%s", note.script(), shell.Script(placeStaged))
+// Restore makes the backup from StageRestore the data of a host that has no etcd data. The checkpoint stays with the data.
+func (n *Instance) Restore(ctx context.Context, checkpoint Checkpoint) error {
+	script := shell.Format("(member=$staged/data/etcd/member\n%s) || exit 1\n%s", checkpoint.script(), shell.Script(placeStaged))
 	if _, err := n.withData(ctx, script.With("staged", n.stagedDir()).With("data", n.dataDir()), nil); err != nil {
 		return fmt.Errorf("restoring the backup: %w", err)
 	}

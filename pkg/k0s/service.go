@@ -17,15 +17,15 @@ type Service struct {
 	Version     string   // of the running k0s if its binary was replaced since it started; otherwise empty
 	Environment map[string]string
 	Interrupted bool // an update has started, but not finished
-	// FormerVersion is the version from before that update. It's empty if the host can't go back to it.
-	FormerVersion string
+	// PreviousVersion is the version from before that update. It's empty if the host can't go back to it.
+	PreviousVersion string
 }
 
 // serviceScript prints one line each for the interrupted update, Version and Args, and then the environment variables.
 // `k0s status` takes up to a second, and fails while k0s starts. Any user can give a process k0s's command line, so
 // only our own user's processes count.
-const serviceScript = formerChecks + `if interrupted; then
-	echo "yes $(etcd_upgraded || "$binary.former" version 2>/dev/null | head -n 1)"
+const serviceScript = previousChecks + `if interrupted; then
+	echo "yes $(etcd_upgraded || "$binary.previous" version 2>/dev/null | head -n 1)"
 else
 	echo no
 fi
@@ -63,12 +63,12 @@ func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
 	inUnits, inFile, _ := strings.Cut(lines[3], "---\n")
 	variables := parseUnitEnvironment(inUnits)
 	maps.Copy(variables, parseEnvironment(inFile))
-	former, interrupted := strings.CutPrefix(lines[0], "yes ")
+	previous, interrupted := strings.CutPrefix(lines[0], "yes ")
 	if !interrupted {
-		former = ""
+		previous = ""
 	}
 	return Service{
-		Interrupted: interrupted, FormerVersion: former, Version: lines[1], Environment: variables,
+		Interrupted: interrupted, PreviousVersion: previous, Version: lines[1], Environment: variables,
 		Args: strings.FieldsFunc(lines[2], func(r rune) bool { return r == 0 }),
 	}, nil
 }

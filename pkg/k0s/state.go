@@ -51,7 +51,7 @@ func certificateFiles() [][2]string {
 }
 
 // stateScript prints lines with a key and a value. Its arguments are the names of the certificates.
-const stateScript = shell.FileFunctions + formerChecks + `! interrupted || echo updating
+const stateScript = shell.FileFunctions + previousChecks + `! interrupted || echo updating
 if [ -d /run/systemd/system ]; then
 	systemctl show -p MainPID "$service" | while IFS== read -r _ pid; do
 		read -r now _ </proc/uptime && read -r stat <"/proc/$pid/stat" && set -- ${stat##*) } &&

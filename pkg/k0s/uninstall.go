@@ -32,7 +32,7 @@ func (n *Instance) DeleteCopies(ctx context.Context) error {
 const eachInstalled = `each() { for f; do [ ! -e "$f" ] || $action "$f" || exit 1; done; }
 each /etc/k0s/kubectl-ha.* ` + units + ControllerService + k0sctlDropIn + ` ` + units + WorkerService + k0sctlDropIn + `
 each "$log"
-for binary; do [ -d "$binary" ] || each "$binary".part* "$binary".new* "$binary.former" "$binary"; done
+for binary; do [ -d "$binary" ] || each "$binary".part* "$binary".new* "$binary.previous" "$binary"; done
 `
 
 // removeTraces removes OpenRC's line from useEnvironment, and the folders that are empty now.

@@ -20,7 +20,7 @@ func CNIDirs() []string { return strings.Fields(cniDirs) }
 // only has k0s.yaml, join tokens (also k0sctl's), the service's environment variables, the copies of an interrupted
 // update, and k0s's own containerd.toml.
 const leftovers = `for f in ` + cniDirs + ` ` + ConfigPath + ` ` + TokenPath + ` ` + EnvironmentPath + ` ` +
-	units + ControllerService + dropIn + ` ` + units + WorkerService + dropIn + ` ` + formerDir + ` /etc/k0s/k0stoken ` +
+	units + ControllerService + dropIn + ` ` + units + WorkerService + dropIn + ` ` + previousDir + ` /etc/k0s/k0stoken ` +
 	ConfigPath + `.part-* ` + TokenPath + `.part-* ` + EnvironmentPath + `.part-*; do
 	[ ! -e "$f" ] || echo "$f"
 done

@@ -40,7 +40,7 @@ func (r Reboot) Unfinished(now time.Time) bool {
 // Maintenance reads the ConfigMap. Invalid entries count as missing.
 func (c *Cluster) Maintenance(ctx context.Context) (Maintenance, error) {
 	var m Maintenance
-	entries, err := noteEntries(ctx, c.ConfigMaps())
+	entries, err := readEntries(ctx, c.ConfigMaps())
 	if json.Unmarshal([]byte(entries[balancersKey]), &m.Balancers) != nil {
 		m.Balancers = nil
 	}
@@ -62,28 +62,28 @@ func (c *Cluster) MarkBalancer(ctx context.Context, address, by string) error {
 	if m.Balancers[address] = by; by == "" {
 		delete(m.Balancers, address)
 	}
-	return c.writeNoteJSON(ctx, balancersKey, m.Balancers)
+	return c.writeJSONEntry(ctx, balancersKey, m.Balancers)
 }
 
 // SaveReboot stores the progress of a reboot.
 func (c *Cluster) SaveReboot(ctx context.Context, r Reboot) error {
-	return c.writeNoteJSON(ctx, rebootKey, r)
+	return c.writeJSONEntry(ctx, rebootKey, r)
 }
 
 // ForgetReboot removes the progress of a reboot.
 func (c *Cluster) ForgetReboot(ctx context.Context) error {
-	return c.writeNoteEntries(ctx, map[string]string{rebootKey: ""})
+	return c.writeEntries(ctx, map[string]string{rebootKey: ""})
 }
 
 // ForgetMaintenance removes the marks of all load balancers, and the progress of a reboot.
 func (c *Cluster) ForgetMaintenance(ctx context.Context) error {
-	return c.writeNoteEntries(ctx, map[string]string{balancersKey: "", rebootKey: ""})
+	return c.writeEntries(ctx, map[string]string{balancersKey: "", rebootKey: ""})
 }
 
-func (c *Cluster) writeNoteJSON(ctx context.Context, key string, value any) error {
+func (c *Cluster) writeJSONEntry(ctx context.Context, key string, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
 		return err
 	}
-	return c.writeNoteEntries(ctx, map[string]string{key: string(text)})
+	return c.writeEntries(ctx, map[string]string{key: string(text)})
 }

@@ -39,7 +39,7 @@ func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbal
 				lines = append(lines, detail...)
 			}
 			unlisted, err := unlistedWorkers(ctx, cp, hosts)
-			return slices.Concat(lines, formerAddresses(cp), unlisted), err
+			return slices.Concat(lines, previousAddresses(cp), unlisted), err
 		},
 		Run: func(ctx context.Context) error {
 			// The user has to know about these clients even if the run is interrupted.
@@ -47,7 +47,7 @@ func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbal
 			if err != nil {
 				return err
 			}
-			for _, line := range append(formerAddresses(cp), unlisted...) {
+			for _, line := range append(previousAddresses(cp), unlisted...) {
 				cp.Report.Warn(line)
 			}
 			return addExternalAddresses(ctx, cp, lb)
@@ -55,14 +55,14 @@ func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbal
 	}
 }
 
-// formerAddresses returns instructions for clients that use a controller's own address, which was the externalAddress.
-func formerAddresses(cp *controlplane.ControlPlane) []string {
+// previousAddresses returns instructions for clients that use a controller's own address, which was the externalAddress.
+func previousAddresses(cp *controlplane.ControlPlane) []string {
 	var lines []string
 	for _, m := range cp.MissingExternalAddress() {
-		former := m.Config.ExternalAddress()
+		previous := m.Config.ExternalAddress()
 		line := fmt.Sprintf("%s belongs to a controller, and keeps working only as long as that one does: change it "+
-			"to %s in your kubeconfigs", former, cp.File.LoadBalancer.Address)
-		if cp.HasAddress(former) && !slices.Contains(lines, line) {
+			"to %s in your kubeconfigs", previous, cp.File.LoadBalancer.Address)
+		if cp.HasAddress(previous) && !slices.Contains(lines, line) {
 			lines = append(lines, line)
 		}
 	}

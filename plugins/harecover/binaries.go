@@ -93,7 +93,7 @@ func (b *binaries) use(ctx context.Context, m *machine.Machine) error {
 	if !slices.Contains(b.changing, m) {
 		return nil
 	}
-	if err := m.K0s.DropFormer(ctx); err != nil {
+	if err := m.K0s.DropPrevious(ctx); err != nil {
 		return err
 	}
 	return m.UseNewBinary(ctx)

@@ -13,12 +13,12 @@ import (
 
 // candidate is a reachable controller that could become the only etcd member.
 type candidate struct {
-	name string
-	log  string // the command that shows k0s's log there
-	data data
-	view etcd.View          // if its data is available, stored or halted
-	note k0s.Note           // from an interrupted recovery; zero if there's none
-	move *controlplane.Move // nil unless its host has a new address, at which the other members don't accept it
+	name       string
+	log        string // the command that shows k0s's log there
+	data       data
+	view       etcd.View          // if its data is available, stored or halted
+	checkpoint k0s.Checkpoint     // from an interrupted recovery; zero if there's none
+	move       *controlplane.Move // nil unless its host has a new address, at which the other members don't accept it
 }
 
 // data is the state of a controller's etcd data.
@@ -33,10 +33,10 @@ const (
 	halted         // a recovery has stopped k0s, and the data hasn't changed since
 )
 
-// halt returns a candidate whose view comes from its note.
+// halt returns a candidate whose view comes from its checkpoint.
 func (c candidate) halt() candidate {
-	status := etcd.Status{Cluster: c.note.EtcdCluster, ID: c.note.Member, Index: c.note.Index}
-	c.data, c.view = halted, etcd.View{Status: status, Members: c.note.Members}
+	status := etcd.Status{Cluster: c.checkpoint.EtcdCluster, ID: c.checkpoint.Member, Index: c.checkpoint.Index}
+	c.data, c.view = halted, etcd.View{Status: status, Members: c.checkpoint.Members}
 	return c
 }
 
@@ -47,7 +47,9 @@ func (c candidate) member() uint64 { return c.view.Status.ID }
 func (c candidate) index() uint64 { return c.view.Status.Index }
 
 // chosenBefore reports whether an interrupted recovery had chosen it as the survivor.
-func (c candidate) chosenBefore() bool { return c.note.Member != 0 && c.note.Member == c.note.Survivor }
+func (c candidate) chosenBefore() bool {
+	return c.checkpoint.Member != 0 && c.checkpoint.Member == c.checkpoint.Survivor
+}
 
 // eligible reports whether its data is known, and may be the most recent.
 func (c candidate) eligible() bool {
@@ -55,11 +57,11 @@ func (c candidate) eligible() bool {
 }
 
 // isolated reports whether an interrupted recovery has made it the only member, and hasn't started it yet.
-func (c candidate) isolated() bool { return c.data == halted && c.note.Isolated }
+func (c candidate) isolated() bool { return c.data == halted && c.checkpoint.Isolated }
 
 // formed reports whether it runs as the only member, because of a recovery that was interrupted after that.
 func (c candidate) formed() bool {
-	return c.data == available && c.note.Isolated && c.note.Member == c.member() &&
+	return c.data == available && c.checkpoint.Isolated && c.checkpoint.Member == c.member() &&
 		len(c.view.Members) == 1 && c.view.ReadErr == nil
 }
 
@@ -78,13 +80,13 @@ func names(candidates []candidate, condition func(candidate) bool) []string {
 // or data of unknown age, or none, it returns an error. voters is the number of etcd's voters, including unreachable
 // ones.
 //
-// A note never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
+// A checkpoint never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
 func choose(candidates []candidate, voters int) (int, error) {
 	known := names(candidates, func(c candidate) bool { return c.member() != 0 && c.move == nil })
 	enough := voters > 0 && len(known) >= etcd.Quorum(voters) && !slices.ContainsFunc(candidates, candidate.isolated)
 	toStart := names(candidates, func(c candidate) bool {
 		hasSurvivor := slices.ContainsFunc(candidates, func(s candidate) bool {
-			return s.eligible() && s.member() == c.note.Survivor
+			return s.eligible() && s.member() == c.checkpoint.Survivor
 		})
 		return c.data == stopped || c.data == halted && (enough || !hasSurvivor)
 	})

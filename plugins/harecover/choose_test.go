@@ -24,10 +24,10 @@ func live(name string, index uint64) candidate {
 	}}
 }
 
-// noted returns a candidate with the note of a recovery that has chosen a survivor.
+// noted returns a candidate with the checkpoint of a recovery that has chosen a survivor.
 func noted(name string, state data, index uint64, survivor uint64) candidate {
 	c := candidate{name: name, data: state}
-	c.note = k0s.Note{Member: uint64(name[0]), Index: index, Survivor: survivor, Members: live(name, 0).view.Members}
+	c.checkpoint = k0s.Checkpoint{Member: uint64(name[0]), Index: index, Survivor: survivor, Members: live(name, 0).view.Members}
 	if state == halted {
 		return c.halt()
 	}
@@ -46,7 +46,7 @@ func moved(c candidate) candidate {
 
 func rebooted(c *candidate) { c.data = stored }
 
-func isolated(c *candidate) { c.note.Isolated = true }
+func isolated(c *candidate) { c.checkpoint.Isolated = true }
 
 func TestChoose(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -76,10 +76,10 @@ func TestChoose(t *testing.T) {
 		"the survivor has run since":   {3, []candidate{noted("a", stopped, 9, 'a'), live("b", 50)}, "k0s is stopped on a."},
 		"the survivor is lost":         {5, []candidate{noted("a", halted, 9, 'b')}, "k0s is stopped on a."},
 		"the survivor doesn't start":   {5, []candidate{noted("a", halted, 9, 'b'), noted("b", broken, 9, 'b')}, "etcd doesn't start on b"},
-		"an old note says survivor": {5, []candidate{
-			with(live("a", 9), func(c *candidate) { c.note = noted("a", stopped, 99, 'a').note }), live("b", 10),
+		"an old checkpoint says survivor": {5, []candidate{
+			with(live("a", 9), func(c *candidate) { c.checkpoint = noted("a", stopped, 99, 'a').checkpoint }), live("b", 10),
 		}, "b"},
-		"an old note says excluded": {3, []candidate{with(live("a", 9), func(c *candidate) { c.note.Survivor = 'b' })}, "a"},
+		"an old checkpoint says excluded": {3, []candidate{with(live("a", 9), func(c *candidate) { c.checkpoint.Survivor = 'b' })}, "a"},
 		"data from before a restore": {5, []candidate{
 			live("a", 9), with(live("b", 900), func(c *candidate) { c.view.Status.Cluster++ }),
 		}, "aren't members of the same etcd cluster"},
@@ -116,18 +116,18 @@ func TestMayHaveQuorum(t *testing.T) {
 func TestSurvivorWhileEtcdHasAQuorum(t *testing.T) {
 	working := func(c *candidate) { c.view.ReadErr = nil }
 	formed := with(live("a", 20), func(c *candidate) {
-		c.note, c.view.ReadErr, c.view.Members = k0s.Note{Member: 'a', Survivor: 'a', Isolated: true}, nil, c.view.Members[:1]
+		c.checkpoint, c.view.ReadErr, c.view.Members = k0s.Checkpoint{Member: 'a', Survivor: 'a', Isolated: true}, nil, c.view.Members[:1]
 	})
 	for name, c := range map[string]struct {
 		candidates []candidate
 		want       string // the survivor's name, a part of the error, or nothing if there's nothing to recover
 	}{
-		"the excluded host comes first": {[]candidate{noted("b", halted, 9, 'a'), formed}, "a"},
-		"others have joined since":      {[]candidate{with(formed, func(c *candidate) { c.view.Members = live("a", 0).view.Members })}, ""},
-		"the note is about another one": {[]candidate{with(formed, func(c *candidate) { c.note.Member++ })}, ""},
-		"the quorum has returned":       {[]candidate{noted("a", halted, 9, 'a'), with(live("b", 50), working)}, ""},
-		"it has returned too late":      {[]candidate{with(noted("a", halted, 9, 'a'), isolated), with(live("b", 50), working)}, "ha-eject a"},
-		"two control planes":            {[]candidate{formed, with(live("b", 50), working)}, "a quorum of their own on b"},
+		"the excluded host comes first":       {[]candidate{noted("b", halted, 9, 'a'), formed}, "a"},
+		"others have joined since":            {[]candidate{with(formed, func(c *candidate) { c.view.Members = live("a", 0).view.Members })}, ""},
+		"the checkpoint is about another one": {[]candidate{with(formed, func(c *candidate) { c.checkpoint.Member++ })}, ""},
+		"the quorum has returned":             {[]candidate{noted("a", halted, 9, 'a'), with(live("b", 50), working)}, ""},
+		"it has returned too late":            {[]candidate{with(noted("a", halted, 9, 'a'), isolated), with(live("b", 50), working)}, "ha-eject a"},
+		"two control planes":                  {[]candidate{formed, with(live("b", 50), working)}, "a quorum of their own on b"},
 	} {
 		quorum := map[uint64]etcd.View{1: {Status: etcd.Status{ID: 1, Leader: 1}}}
 		d, got := situation{state: etcd.State{Views: quorum}, candidates: c.candidates}, ""

@@ -101,30 +101,30 @@ func TestRestoreChecksTheData(t *testing.T) {
 	const first, second = "10.10.0.2", "10.10.1.2"
 	now, sum := time.Now(), []byte{1}
 	for name, c := range map[string]struct {
-		note     *k0s.Note // on the first controller
-		change   func(w *machinetest.World)
-		views    []etcd.View
-		restored bool
-		replaced int
-		refused  string
+		checkpoint *k0s.Checkpoint // on the first controller
+		change     func(w *machinetest.World)
+		views      []etcd.View
+		restored   bool
+		replaced   int
+		refused    string
 	}{
 		"the cluster is running": {replaced: 1},
 		"it's stopped":           {change: func(w *machinetest.World) { w.Stop(first) }, replaced: 1},
-		"interrupted":            {note: &k0s.Note{Backup: sum, Began: now}, restored: true},
-		"another one is joining": {note: &k0s.Note{Backup: sum, Began: now}, change: func(w *machinetest.World) { w.ControlPlane(second) }, restored: true},
-		"k0s has never started":  {note: &k0s.Note{Backup: sum, Restoring: true, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
+		"interrupted":            {checkpoint: &k0s.Checkpoint{Backup: sum, Began: now}, restored: true},
+		"another one is joining": {checkpoint: &k0s.Checkpoint{Backup: sum, Began: now}, change: func(w *machinetest.World) { w.ControlPlane(second) }, restored: true},
+		"k0s has never started":  {checkpoint: &k0s.Checkpoint{Backup: sum, Restoring: true, Unchanged: true}, change: func(w *machinetest.World) { w.Stop(first) }, restored: true},
 		"another one has run instead": {
-			note: &k0s.Note{Backup: sum, Restoring: true, Unchanged: true}, replaced: 2,
+			checkpoint: &k0s.Checkpoint{Backup: sum, Restoring: true, Unchanged: true}, replaced: 2,
 			change: func(w *machinetest.World) { w.ControlPlane(second); w.Stop(first) },
 		},
 		"another one was started by hand": {
-			note: &k0s.Note{Backup: sum, Began: now}, replaced: 2,
+			checkpoint: &k0s.Checkpoint{Backup: sum, Began: now}, replaced: 2,
 			change: func(w *machinetest.World) { w.ControlPlane(second) },
 			views:  []etcd.View{{Status: etcd.Status{ID: 1, Cluster: 1}}, {Status: etcd.Status{ID: 2, Cluster: 2}}},
 		},
-		"it's in use since":      {note: &k0s.Note{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
-		"its own steps are left": {note: &k0s.Note{Backup: sum, Restoring: true, Began: now.Add(-24 * time.Hour)}, restored: true},
-		"another backup":         {note: &k0s.Note{Backup: []byte{2}, Began: now}, replaced: 1},
+		"it's in use since":      {checkpoint: &k0s.Checkpoint{Backup: sum, Began: now.Add(-24 * time.Hour)}, replaced: 1},
+		"its own steps are left": {checkpoint: &k0s.Checkpoint{Backup: sum, Restoring: true, Began: now.Add(-24 * time.Hour)}, restored: true},
+		"another backup":         {checkpoint: &k0s.Checkpoint{Backup: []byte{2}, Began: now}, replaced: 1},
 		"another cluster": {
 			change:  func(w *machinetest.World) { w.Hosts[first].Files["/var/lib/k0s/pki/ca.crt"] = machinetest.OtherCA },
 			refused: "cluster staging", replaced: 1,
@@ -144,7 +144,7 @@ func TestRestoreChecksTheData(t *testing.T) {
 			c.change(w)
 		}
 		op := operationtest.New(t, w, etcdtest.New(), nil)
-		op.ControlPlane.Controllers()[0].Note = c.note
+		op.ControlPlane.Controllers()[0].Checkpoint = c.checkpoint
 		r := &restoration{backup: &backup.File{Backup: k0s.Backup{Snapshot: etcd.Snapshot{SHA256: sum}}}, began: now}
 		r.backup.Fingerprint, _ = kube.Fingerprint([]byte(machinetest.CA))
 		r.backup.Cluster = "staging"
@@ -256,7 +256,7 @@ func TestYesDoesNotReplaceACluster(t *testing.T) {
 func TestNextRunAddsTheOtherSurvivors(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	controllers := operationtest.New(t, w, etcdtest.New(), nil).ControlPlane.Controllers()
-	d := situation{candidates: []candidate{with(live("a", 1), func(c *candidate) { c.note.Joining = sshAddresses(controllers[1:2]) })}}
+	d := situation{candidates: []candidate{with(live("a", 1), func(c *candidate) { c.checkpoint.Joining = sshAddresses(controllers[1:2]) })}}
 	if awaited := d.awaited(controllers); len(awaited) != 1 || awaited[0] != controllers[1] {
 		t.Errorf("it would add %q, want only %s", sshAddresses(awaited), controllers[1].Address)
 	}
@@ -294,7 +294,7 @@ func TestRestoreRefusesDataThatHasJustAppeared(t *testing.T) {
 	}
 }
 
-func TestFailedRerunDoesNotStartTheFormerControlPlane(t *testing.T) {
+func TestFailedRerunDoesNotStartThePreviousControlPlane(t *testing.T) {
 	for _, resumed := range []bool{false, true} {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", "10.10.1.2")

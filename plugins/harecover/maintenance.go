@@ -25,14 +25,14 @@ func (r *restoration) planMaintenance(op *operation.Operation) []error {
 		return nil
 	}
 	controllers := op.ControlPlane.Controllers()
-	interrupted := slices.IndexFunc(controllers, func(m *controlplane.Controller) bool { return m.Note.NeedsBackup() })
+	interrupted := slices.IndexFunc(controllers, func(m *controlplane.Controller) bool { return m.Checkpoint.NeedsBackup() })
 	if interrupted < 0 {
 		for _, m := range machine.Filter(op.Workers, isMarked) {
 			r.outOfService = append(r.outOfService, m.Entry.Conn.Address())
 		}
 		return append(health.InMaintenance(op.Snapshot), op.BalancersInMaintenance()...).Errors()
 	}
-	r.outOfService = controllers[interrupted].Note.OutOfService // the marks in the cluster may be the backup's
+	r.outOfService = controllers[interrupted].Checkpoint.OutOfService // the marks in the cluster may be the backup's
 	for _, m := range op.Workers {
 		if m.Part = machine.Included; slices.Contains(r.outOfService, m.Entry.Conn.Address()) {
 			m.Part = machine.Ignored
@@ -44,7 +44,7 @@ func (r *restoration) planMaintenance(op *operation.Operation) []error {
 // hasReplacedMarks reports whether an interrupted run has already corrected the marks. A worker that's stopped since then
 // isn't out of service: the steps of ha-init may have stopped it.
 func (r *restoration) hasReplacedMarks(op *operation.Operation) bool {
-	return r.restored && !op.ControlPlane.Seed.Note.NeedsBackup()
+	return r.restored && !op.ControlPlane.Seed.Checkpoint.NeedsBackup()
 }
 
 func isMarked(worker *machine.Machine) bool { return worker.Part == machine.Ignored }

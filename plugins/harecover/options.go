@@ -199,12 +199,12 @@ func keptData(ctx context.Context, controllers []*controlplane.Controller) map[s
 	return kept
 }
 
-// printKept prints where the former etcd data is, and how to delete it.
+// printKept prints where the previous etcd data is, and how to delete it.
 func printKept(out io.Writer, kept map[string][]string) {
 	if len(kept) == 0 {
 		return
 	}
-	fmt.Fprintln(out, "These hosts keep their former etcd data, which contains every Secret. Once everything works, "+
+	fmt.Fprintln(out, "These hosts keep their previous etcd data, which contains every Secret. Once everything works, "+
 		"delete it:")
 	for _, name := range slices.Sorted(maps.Keys(kept)) {
 		fmt.Fprintf(out, "  on %s: rm -r %s\n", name, shell.Join(kept[name]))

@@ -31,8 +31,8 @@ type recovery struct {
 	findings  []string                   // a line for each controller
 	began     time.Time                  // of the first run, which names the copy of the survivor's data
 
-	// notes are what the controllers get when k0s stops there. recheck sets them.
-	notes map[*controlplane.Controller]k0s.Note
+	// checkpoints are what the controllers get when k0s stops there. recheck sets them.
+	checkpoints map[*controlplane.Controller]k0s.Checkpoint
 	// formed is set once the survivor is the only member. After that, nothing can be undone.
 	formed bool
 	// resumed is set if an interrupted run has stopped k0s. Starting it again could start two control planes.
@@ -56,16 +56,16 @@ func situationOf(s *health.Snapshot, controllers []*controlplane.Controller) sit
 
 func candidateOf(m *controlplane.Controller, state etcd.State) candidate {
 	c := candidate{name: m.Name(), log: m.LogCommand()}
-	if m.Note != nil && m.Note.Backup == nil {
-		c.note = *m.Note
+	if m.Checkpoint != nil && m.Checkpoint.Backup == nil {
+		c.checkpoint = *m.Checkpoint
 	}
 	view, responds := state.Views[m.Seen.MemberID]
 	switch {
 	case responds && !view.Status.Learner:
 		c.data, c.view = available, view
-	case c.note.Unchanged && c.note.Survivor != 0:
+	case c.checkpoint.Unchanged && c.checkpoint.Survivor != 0:
 		c = c.halt()
-	case !c.note.Isolated && onlyHasFiles(m):
+	case !c.checkpoint.Isolated && onlyHasFiles(m):
 		c.data, c.view = stored, *m.Seen.Stored
 	case m.EtcdData && m.Starts():
 		c.data = broken
@@ -106,7 +106,7 @@ func (d situation) describe(ctx context.Context, cp *controlplane.ControlPlane, 
 			text = "etcd data " + age(ctx, clients[c.member()], now)
 		}
 		if c.move != nil {
-			text += "; its former address is " + c.move.From.String()
+			text += "; its previous address is " + c.move.From.String()
 		}
 		lines = append(lines, fmt.Sprintf("%s (%s): %s", m.Name(), m.Address, text))
 	}
@@ -120,7 +120,7 @@ func (d situation) describe(ctx context.Context, cp *controlplane.ControlPlane, 
 func (d situation) members() []etcd.Member {
 	for _, c := range d.candidates {
 		if c.formed() || c.data == halted && c.chosenBefore() {
-			return c.note.Members
+			return c.checkpoint.Members
 		}
 	}
 	if i := mostRecent(d.candidates); i >= 0 && d.candidates[i].data == stored {
@@ -150,7 +150,7 @@ func (d situation) working() bool {
 func (d situation) awaited(controllers []*controlplane.Controller) []*controlplane.Controller {
 	return slices.DeleteFunc(slices.Clone(controllers), func(m *controlplane.Controller) bool {
 		return !slices.ContainsFunc(d.candidates, func(c candidate) bool {
-			return c.data == available && slices.Contains(c.note.Joining, m.Entry.Conn.Address())
+			return c.data == available && slices.Contains(c.checkpoint.Joining, m.Entry.Conn.Address())
 		})
 	})
 }
@@ -169,7 +169,7 @@ func (d situation) survivor(selection health.Selection) (int, error) {
 	}
 	name := d.candidates[i].name
 	if d.candidates[i].formed() {
-		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the former members have "+
+		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the previous members have "+
 			"a quorum of their own on %s: power off the hosts whose data you don't want, and try again", name,
 			health.List(rivals))
 	}
@@ -191,7 +191,7 @@ func (d situation) plan(cp *controlplane.ControlPlane, now time.Time) (*recovery
 		resumed: slices.ContainsFunc(d.candidates, func(c candidate) bool { return c.data == halted }),
 	}
 	if chosen.data == halted || r.formed {
-		r.began = chosen.note.Began
+		r.began = chosen.checkpoint.Began
 	}
 	for i, m := range cp.Controllers() {
 		// Once the survivor works, a host with other data may have returned. Only the user knows what that data is worth.
@@ -199,7 +199,7 @@ func (d situation) plan(cp *controlplane.ControlPlane, now time.Time) (*recovery
 		if c.move != nil {
 			r.moves = append(r.moves, *c.move)
 		}
-		replaceable := !r.formed || c.data == missing || c.note.Unchanged && c.note.Survivor == chosen.member()
+		replaceable := !r.formed || c.data == missing || c.checkpoint.Unchanged && c.checkpoint.Survivor == chosen.member()
 		switch {
 		case m == r.survivor:
 		case replaceable:
@@ -340,7 +340,7 @@ func (r *recovery) mayHaveQuorum() bool {
 	return !r.formed && len(r.lost) > 0 && len(r.lost) >= etcd.Quorum(etcd.Voters(r.members))
 }
 
-// stale returns the other controllers that have data of the former control plane.
+// stale returns the other controllers that have data of the previous control plane.
 func (r *recovery) stale() []*controlplane.Controller {
 	return slices.DeleteFunc(slices.Clone(r.others), func(m *controlplane.Controller) bool {
 		return !m.BelongsToCluster() && !m.EtcdData && !m.Installed()

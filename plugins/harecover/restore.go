@@ -110,7 +110,7 @@ func (o *Options) complete(ctx context.Context, op *operation.Operation, r *rest
 		return fmt.Errorf("%s runs the restored control plane, but setting up the other hosts failed: %w", cp.Seed.Name(), err)
 	}
 	r.summary(o.Out)
-	fmt.Fprint(o.Out, cp.WayBack(ctx, controlplane.BeforeRestore, o.WithClusterFlags(commandName)))
+	fmt.Fprint(o.Out, cp.RollbackHint(ctx, controlplane.BeforeRestore, o.WithClusterFlags(commandName)))
 	printKept(o.Out, keptData(ctx, cp.Controllers()))
 	return nil
 }
@@ -274,7 +274,7 @@ func (r *restoration) chooseSeed(cp *controlplane.ControlPlane, state etcd.State
 		r.replaced = withData
 		return
 	}
-	r.restored, r.began = true, withData[i].Note.Began
+	r.restored, r.began = true, withData[i].Checkpoint.Began
 	cp.SetSeed(withData[i])
 }
 
@@ -284,8 +284,8 @@ const resumeWithin = time.Hour
 
 // continues reports whether the host's data comes from an interrupted restore of this backup.
 func (r *restoration) continues(m *controlplane.Controller) bool {
-	return m.Note != nil && m.CA == r.backup.Fingerprint && bytes.Equal(m.Note.Backup, r.backup.Snapshot.SHA256) &&
-		(m.Note.Restoring || r.began.Sub(m.Note.Began).Abs() < resumeWithin)
+	return m.Checkpoint != nil && m.CA == r.backup.Fingerprint && bytes.Equal(m.Checkpoint.Backup, r.backup.Snapshot.SHA256) &&
+		(m.Checkpoint.Restoring || r.began.Sub(m.Checkpoint.Began).Abs() < resumeWithin)
 }
 
 // checkOrigin returns an error if hosts belong to another cluster than the backup. Usually, it's the wrong backup.

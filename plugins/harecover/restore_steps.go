@@ -19,7 +19,7 @@ import (
 )
 
 // restoreSteps returns the steps in the order in which they run. Everything that takes long or may fail comes before
-// k0s stops. No controller has its former data once the first one has the backup's.
+// k0s stops. No controller has its previous data once the first one has the backup's.
 func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 	cp, s := op.ControlPlane, op.Settings
 	first := []*machine.Machine{cp.Seed.Machine}
@@ -42,8 +42,8 @@ func restoreSteps(op *operation.Operation, r *restoration) []step.Step {
 		controlplane.AwaitAPI("Wait for its API server", cp),
 		checkRestored("Check the restored data", cp, r),
 		endOperations("End operations in the backup", cp),
-		forgetBalancers("Forget the former load balancers", cp, r),
-		deleteObjects("Delete the objects of former controllers", cp, returning),
+		forgetBalancers("Forget the previous load balancers", cp, r),
+		deleteObjects("Delete the objects of previous controllers", cp, returning),
 		replaceMarks("Update the maintenance marks", op, r),
 		restartWorkers("Restart workers that need it", op, r),
 		markRestored("Mark the data as restored", cp, r),
@@ -60,17 +60,17 @@ func (r *restoration) unlessRestored(s step.Step) step.Step {
 	})
 }
 
-// note returns what a controller remembers while the restore's own steps run.
-func (r *restoration) note() k0s.Note {
-	return k0s.Note{Cluster: r.backup.Fingerprint, Began: r.began, Restoring: true, OutOfService: r.outOfService}
+// checkpoint returns what a controller remembers while the restore's own steps run.
+func (r *restoration) checkpoint() k0s.Checkpoint {
+	return k0s.Checkpoint{Cluster: r.backup.Fingerprint, Began: r.began, Restoring: true, OutOfService: r.outOfService}
 }
 
 // markRestored lets ha-init finish the restore, because only its steps are left.
 func markRestored(title string, cp *controlplane.ControlPlane, r *restoration) step.Step {
 	return step.Step{ID: "mark-restored", Title: title, Run: func(ctx context.Context) error {
-		note := r.note()
-		note.Backup, note.Restoring = r.backup.Snapshot.SHA256, false
-		return cp.Seed.At(cp.Seed.K0s.WriteNote(ctx, note))
+		checkpoint := r.checkpoint()
+		checkpoint.Backup, checkpoint.Restoring = r.backup.Snapshot.SHA256, false
+		return cp.Seed.At(cp.Seed.K0s.WriteCheckpoint(ctx, checkpoint))
 	}}
 }
 
@@ -157,7 +157,7 @@ func stopControllers(title string, s *machine.Settings, all []*controlplane.Cont
 				if err := m.K0s.ReleaseAddress(ctx); err != nil {
 					return err
 				}
-				if err := m.K0s.Halt(ctx, r.note()); err != nil {
+				if err := m.K0s.Halt(ctx, r.checkpoint()); err != nil {
 					return err
 				}
 				m.MarkStopped()
@@ -200,7 +200,7 @@ func moveAside(title string, s *machine.Settings, r *restoration) step.Step {
 				if err := h.K0s.KeepSettings(ctx, to, h.overwritten...); err != nil {
 					return err
 				}
-				return h.K0s.DropFormer(ctx) // an interrupted update no longer has anything to go back to
+				return h.K0s.DropPrevious(ctx) // an interrupted update no longer has anything to go back to
 			})
 		},
 	}
@@ -219,10 +219,10 @@ func restoreBackup(title string, cp *controlplane.ControlPlane, r *restoration) 
 			if err := m.WriteConfig(ctx, r.config); err != nil {
 				return m.At(err)
 			}
-			note := r.note()
-			note.Backup = r.backup.Snapshot.SHA256
-			m.MarkRestored(note.Cluster, r.config)
-			return m.At(m.K0s.Restore(ctx, note))
+			checkpoint := r.checkpoint()
+			checkpoint.Backup = r.backup.Snapshot.SHA256
+			m.MarkRestored(checkpoint.Cluster, r.config)
+			return m.At(m.K0s.Restore(ctx, checkpoint))
 		},
 	}
 }
@@ -298,7 +298,7 @@ func forgetBalancers(title string, cp *controlplane.ControlPlane, r *restoration
 			if err != nil {
 				return err
 			}
-			return errors.Join(k.DeleteSyncer(ctx, manifests.Secret), k.WriteNote(ctx, kube.Note{}))
+			return errors.Join(k.DeleteSyncer(ctx, manifests.Secret), k.WriteConfigMap(ctx, kube.ConfigMap{}))
 		},
 	}
 }

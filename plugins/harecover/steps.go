@@ -115,9 +115,9 @@ func recheck(title string, op *operation.Operation, r *recovery) step.Step {
 		if i, err := d.survivor(op.Settings.Selection); err != nil || i != 0 || d.candidates[0].formed() != r.formed {
 			return cli.Refuse("%w", &kube.OutdatedError{})
 		}
-		r.notes = map[*controlplane.Controller]k0s.Note{}
+		r.checkpoints = map[*controlplane.Controller]k0s.Checkpoint{}
 		for i, c := range d.candidates {
-			r.notes[hosts[i]] = k0s.Note{
+			r.checkpoints[hosts[i]] = k0s.Checkpoint{
 				Cluster: r.survivor.CA, Began: r.began, EtcdCluster: c.view.Status.Cluster,
 				Member: c.member(), Index: c.index(), Members: r.members,
 				Survivor: d.candidates[0].member(), Isolated: c.isolated(),
@@ -143,9 +143,9 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 			return machine.Each(ctx, append(r.stale(), r.survivor), s.Parallel,
 				func(ctx context.Context, m *controlplane.Controller) error {
 					if !m.Installed() {
-						return m.K0s.WriteNote(ctx, r.notes[m])
+						return m.K0s.WriteCheckpoint(ctx, r.checkpoints[m])
 					}
-					if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
+					if err := m.K0s.Halt(ctx, r.checkpoints[m]); err != nil {
 						return err
 					}
 					m.MarkStopped()
@@ -169,7 +169,7 @@ func stopAll(title string, s *machine.Settings, r *recovery) step.Step {
 func resume(ctx context.Context, s *machine.Settings, hosts []*controlplane.Controller) error {
 	return machine.Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		service := m.Conn.Service(k0s.ControllerService)
-		return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteNote(ctx))
+		return errors.Join(service.Enable(ctx), service.Start(ctx), m.K0s.DeleteCheckpoint(ctx))
 	})
 }
 
@@ -216,21 +216,21 @@ func isolate(title string, cp *controlplane.ControlPlane, r *recovery) step.Step
 		},
 		Run: func(ctx context.Context) error {
 			r.formed = true
-			note := r.notes[r.survivor]
-			note.Isolated = true
-			return runIsolated(ctx, cp, r.survivor, note)
+			checkpoint := r.checkpoints[r.survivor]
+			checkpoint.Isolated = true
+			return runIsolated(ctx, cp, r.survivor, checkpoint)
 		},
 	})
 }
 
 // runIsolated runs the host's etcd until it's the only member, and has the host's address.
-func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller, note k0s.Note) error {
+func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller, checkpoint k0s.Checkpoint) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	untilDone, done := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		err := m.K0s.IsolateEtcd(ctx, m.Name(), note, untilDone)
+		err := m.K0s.IsolateEtcd(ctx, m.Name(), checkpoint, untilDone)
 		cancel(errors.New("etcd has stopped"))
 		ended <- err
 	}()
@@ -310,7 +310,7 @@ func keepData(title string, s *machine.Settings, r *recovery) step.Step {
 		Run: func(ctx context.Context) error {
 			return machine.Each(ctx, withData(), s.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 				if m.Installed() { // someone may have started it again
-					if err := m.K0s.Halt(ctx, r.notes[m]); err != nil {
+					if err := m.K0s.Halt(ctx, r.checkpoints[m]); err != nil {
 						return err
 					}
 				}
@@ -323,22 +323,22 @@ func keepData(title string, s *machine.Settings, r *recovery) step.Step {
 	}
 }
 
-// reset deletes the data of the former control plane. The hosts join the same cluster again, so they keep their network
+// reset deletes the data of the previous control plane. The hosts join the same cluster again, so they keep their network
 // plugin, which the user may have installed by hand. `k0s reset` deletes the configuration of k0s's own plugins (k0s
 // v1.36.3, pkg/cleanup).
 func reset(title string, s *machine.Settings, r *recovery) step.Step {
 	return machine.Reset(title, s, controlplane.Machines(r.stale()), k0s.CNIDirs()...)
 }
 
-// finish replaces the note that makes the next run repeat these steps. If controllers are joining, the next run only
+// finish replaces the checkpoint that makes the next run repeat these steps. If controllers are joining, the next run only
 // continues with that.
 func finish(title string, r *recovery) step.Step {
 	return step.Step{ID: "finish", Title: title, Run: func(ctx context.Context) error {
 		m := r.survivor
 		if len(r.others) == 0 {
-			return m.At(m.K0s.DeleteNote(ctx))
+			return m.At(m.K0s.DeleteCheckpoint(ctx))
 		}
-		return m.At(m.K0s.WriteNote(ctx, k0s.Note{Cluster: m.CA, Began: r.began, Joining: sshAddresses(r.others)}))
+		return m.At(m.K0s.WriteCheckpoint(ctx, k0s.Checkpoint{Cluster: m.CA, Began: r.began, Joining: sshAddresses(r.others)}))
 	}}
 }
 

@@ -66,7 +66,7 @@ func readConfigMap(ctx context.Context, cp *controlplane.ControlPlane) *config.F
 	if !cp.Seed.Seen.Serving() {
 		return nil
 	}
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	saved, _ := cp.SavedFile(ctx) // the other checks don't need the API
 	return saved

@@ -173,7 +173,7 @@ func TestPlanReadsTheConfigMap(t *testing.T) {
 	}
 	k, err := op.ControlPlane.API(t.Context())
 	if err == nil {
-		err = k.WriteNote(t.Context(), kube.Note{File: string(text)})
+		err = k.WriteConfigMap(t.Context(), kube.ConfigMap{File: string(text)})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -19,7 +19,7 @@ configuration, flags, environment variables and files. It first checks the new s
 controller after the other, while clients use the others. The workers follow in batches of up to 10%. For a new version,
 the command drains their Nodes. It continues without workers that are down or can't be drained.
 
-If k0s doesn't work with the new settings, the host gets its former settings back, and the command stops. If you
+If k0s doesn't work with the new settings, the host gets its previous settings back, and the command stops. If you
 interrupt the command, run it again.
 
 If k0s would uninstall or downgrade a Helm release, you have to type the release's name, even with --yes. In a script,

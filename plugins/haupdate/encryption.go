@@ -42,7 +42,7 @@ func checkEncryption(ctx context.Context, cp *controlplane.ControlPlane, control
 }
 
 const twoSteps = "change it in two updates. First add the new key in the second place, which only reads. Then move it " +
-	"to the first place, and keep the former one. See docs/how-to/encryption.md"
+	"to the first place, and keep the previous one. See docs/how-to/encryption.md"
 
 // checkRollout returns an error if one controller would write what another one can't read, while they restart in turn.
 func checkRollout(before, after []encryption.Config) error {

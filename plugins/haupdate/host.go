@@ -33,7 +33,7 @@ func each(ctx context.Context, s *machine.Settings, updates []*drift.Update,
 	})
 }
 
-// attempt is the update of one host. While it runs, the host keeps a copy of its former settings. If the command is
+// attempt is the update of one host. While it runs, the host keeps a copy of its previous settings. If the command is
 // interrupted, the next run finds the copy, and repeats everything for this host.
 type attempt struct {
 	*drift.Update
@@ -70,25 +70,25 @@ func (a *attempt) run(ctx context.Context, r *machine.Restart) error {
 func (a *attempt) line() *report.HostLine { return a.cp.Report.Host(a.Name()) }
 
 func (a *attempt) save(ctx context.Context) error {
-	return a.At(a.K0s.KeepFormer(ctx, a.ServiceName(), machine.Paths(a.Files)...))
+	return a.At(a.K0s.KeepPrevious(ctx, a.ServiceName(), machine.Paths(a.Files)...))
 }
 
 func (a *attempt) begin(ctx context.Context) error {
 	return a.RunCommands(ctx, a.line(), "upgrade.before", a.Entry.Hooks.BeforeUpgrade)
 }
 
-// finish also runs the user's hooks if the host keeps its former settings, because they may undo the first ones.
+// finish also runs the user's hooks if the host keeps its previous settings, because they may undo the first ones.
 func (a *attempt) finish(ctx context.Context) error {
 	if err := a.RunCommands(ctx, a.line(), "upgrade.after", a.Entry.Hooks.AfterUpgrade); err != nil {
 		return err
 	}
-	return a.At(a.K0s.DropFormer(ctx))
+	return a.At(a.K0s.DropPrevious(ctx))
 }
 
 // restore restores the saved settings. k0s uses them after its next start.
 func (a *attempt) restore(ctx context.Context) error {
 	a.awaited = a.node.Name
-	upgraded, err := a.K0s.RestoreFormer(ctx, a.ServiceName())
+	upgraded, err := a.K0s.RestorePrevious(ctx, a.ServiceName())
 	if upgraded {
 		a.cp.Report.Warn(a.Name() + " keeps the new k0s, because the old etcd can no longer read the data: " +
 			"keep the new version in the cluster file")

@@ -24,7 +24,7 @@ import (
 )
 
 // relocation moves controllers to the new addresses of their hosts. There's no going back, because the old addresses
-// are gone. A note on each host lets the next run continue.
+// are gone. A checkpoint on each host lets the next run continue.
 type relocation struct {
 	cp    *controlplane.ControlPlane
 	moves []controlplane.Move
@@ -137,7 +137,7 @@ func (r *relocation) steps(op *operation.Operation) []step.Step {
 		syncerinstall.Allow("Let the syncer use the new addresses", cp, lb, nil),
 		r.restartAll("Restart k0s with the new addresses"),
 		controlplane.UpdatePeers("Update the unicast peers", cp),
-		r.removeFormer("Remove the old addresses from the load balancer", lb),
+		r.removePrevious("Remove the old addresses from the load balancer", lb),
 		lb.Add("add-to-load-balancer", "Add the new addresses", cp.AllServers, nil),
 		controlplane.SaveHosts("Update the kubectl-ha ConfigMap", cp),
 		operation.Verify("verify-move", "Verify the API", op.Settings, operation.Check{Name: "API", Run: op.CheckAPI}),
@@ -157,12 +157,14 @@ func (r *relocation) eachHost(id, title string, run func(context.Context, contro
 	}}
 }
 
-func noteOf(v controlplane.Move) k0s.Note {
-	return k0s.Note{Cluster: v.CA, Began: time.Now(), MovedFrom: v.From.String()}
+func checkpointOf(v controlplane.Move) k0s.Checkpoint {
+	return k0s.Checkpoint{Cluster: v.CA, Began: time.Now(), MovedFrom: v.From.String()}
 }
 
-func mark(ctx context.Context, v controlplane.Move) error   { return v.K0s.WriteNote(ctx, noteOf(v)) }
-func unmark(ctx context.Context, v controlplane.Move) error { return v.K0s.DeleteNote(ctx) }
+func mark(ctx context.Context, v controlplane.Move) error {
+	return v.K0s.WriteCheckpoint(ctx, checkpointOf(v))
+}
+func unmark(ctx context.Context, v controlplane.Move) error { return v.K0s.DeleteCheckpoint(ctx) }
 
 // moveMembers changes the peer URLs in etcd's member list.
 func (r *relocation) moveMembers(title string) step.Step {
@@ -249,7 +251,7 @@ func (r *relocation) restart(ctx context.Context, v controlplane.Move) error {
 		return checkStop(state, v.Member)
 	}
 	restart.Offline = step.Step{Title: "stopping k0s", Run: func(ctx context.Context) error {
-		return v.K0s.Halt(ctx, noteOf(v)) // its API server would wait half a minute for etcd
+		return v.K0s.Halt(ctx, checkpointOf(v)) // its API server would wait half a minute for etcd
 	}}
 	if err := restart.Run(ctx, cp.Report); err != nil {
 		return err
@@ -267,15 +269,15 @@ func checkStop(s etcd.State, member etcd.Member) error {
 	return nil
 }
 
-// removeFormer removes the old addresses from the load balancer. HAProxy gets the new ones at the same time.
-func (r *relocation) removeFormer(title string, lb *loadbalancer.LoadBalancer) step.Step {
-	var former loadbalancer.Target
+// removePrevious removes the old addresses from the load balancer. HAProxy gets the new ones at the same time.
+func (r *relocation) removePrevious(title string, lb *loadbalancer.LoadBalancer) step.Step {
+	var previous loadbalancer.Target
 	var lines []string
 	for _, v := range r.moves {
-		former.Servers = append(former.Servers, haproxy.BackendServer{Name: v.Name(), Address: v.From})
+		previous.Servers = append(previous.Servers, haproxy.BackendServer{Name: v.Name(), Address: v.From})
 		lines = append(lines, fmt.Sprintf("remove %s (%s)", v.Name(), v.From))
 	}
-	s := lb.Remove(title, former, r.cp.AllServers)
+	s := lb.Remove(title, previous, r.cp.AllServers)
 	s.Detail = func(context.Context) ([]string, error) { return lines, nil } // the next step shows the result
 	return s.SkipIf(func() string {
 		if lb.Config.OnControllers {

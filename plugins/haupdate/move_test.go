@@ -16,7 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
-const cp1, cp2, cp3, former = "10.10.0.2", "10.10.1.2", "10.10.2.2", "10.10.9.9"
+const cp1, cp2, cp3, previous = "10.10.0.2", "10.10.1.2", "10.10.2.2", "10.10.9.9"
 
 // movedCluster returns a control plane whose etcd lists the members at these addresses.
 func movedCluster(t *testing.T, listed ...string) (*machinetest.World, *etcdtest.Cluster) {
@@ -39,7 +39,7 @@ func TestFindAndCheckMoves(t *testing.T) {
 		moves, problem string
 	}{
 		"none has moved": {listed: []string{cp1, cp2, cp3}},
-		"one has moved":  {listed: []string{former, cp2, cp3}, moves: "cp1 from 10.10.9.9 to 10.10.0.2"},
+		"one has moved":  {listed: []string{previous, cp2, cp3}, moves: "cp1 from 10.10.9.9 to 10.10.0.2"},
 		"swapped": {
 			listed: []string{cp3, cp2, cp1},
 			moves:  "cp1 from 10.10.2.2 to 10.10.0.2 and cp3 from 10.10.0.2 to 10.10.2.2",
@@ -47,31 +47,31 @@ func TestFindAndCheckMoves(t *testing.T) {
 		"only etcd has the new address": {
 			listed: []string{cp1, cp2, cp3}, moves: "cp1 from 10.10.9.9 to 10.10.0.2",
 			change: func(w *machinetest.World, _ *etcdtest.Cluster) {
-				w.Hosts[cp1].Files[k0s.ConfigPath] = "spec: {storage: {etcd: {peerAddress: " + former + "}}}"
+				w.Hosts[cp1].Files[k0s.ConfigPath] = "spec: {storage: {etcd: {peerAddress: " + previous + "}}}"
 			},
 		},
 		"it has both addresses": {
-			listed: []string{former, cp2, cp3}, problem: "it still has the address 10.10.9.9",
+			listed: []string{previous, cp2, cp3}, problem: "it still has the address 10.10.9.9",
 			change: func(w *machinetest.World, _ *etcdtest.Cluster) {
-				w.Hosts[cp1].State.Addresses = append(w.Hosts[cp1].State.Addresses, netip.MustParseAddr(former))
+				w.Hosts[cp1].State.Addresses = append(w.Hosts[cp1].State.Addresses, netip.MustParseAddr(previous))
 			},
 		},
 		"typo": {
 			listed: []string{cp1, cp2, cp3}, problem: "none of its interfaces has the address 10.10.9.9",
 			change: func(w *machinetest.World, e *etcdtest.Cluster) {
-				w.File.Cluster.Hosts[0].PrivateAddress, e.Moved[netip.MustParseAddr(former)] = former, 1
+				w.File.Cluster.Hosts[0].PrivateAddress, e.Moved[netip.MustParseAddr(previous)] = previous, 1
 			},
 		},
 		"copy of another host": {
-			listed: []string{former, cp2, cp3}, problem: "one host is a copy",
+			listed: []string{previous, cp2, cp3}, problem: "one host is a copy",
 			change: func(_ *machinetest.World, e *etcdtest.Cluster) { e.Moved[netip.MustParseAddr(cp1)] = 2 },
 		},
 		"address of a lost member": {
-			listed: []string{former, cp2, cp3}, problem: "belongs to the etcd member lost",
+			listed: []string{previous, cp2, cp3}, problem: "belongs to the etcd member lost",
 			change: func(_ *machinetest.World, e *etcdtest.Cluster) { e.Add(etcdtest.Member(4, "lost", cp1)) },
 		},
 		"no quorum": {
-			listed: []string{former, cp2, cp3}, problem: "kubectl ha-recover",
+			listed: []string{previous, cp2, cp3}, problem: "kubectl ha-recover",
 			change: func(_ *machinetest.World, e *etcdtest.Cluster) { e.Leader = 0 },
 		},
 	} {

@@ -17,7 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// updateNodes changes labels and taints. It has to run before k0s restarts, because only the former flags say which ones
+// updateNodes changes labels and taints. It has to run before k0s restarts, because only the previous flags say which ones
 // to remove.
 func updateNodes(title string, cp *controlplane.ControlPlane, nodes []*drift.NodeUpdate) step.Step {
 	var lines []string

@@ -188,7 +188,7 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 		result.Changed += len(repairs)
 		fmt.Fprintf(out, "%s.\n", result)
 		if len(upgraded(d.Controllers)) > 0 {
-			fmt.Fprint(out, op.ControlPlane.WayBack(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
+			fmt.Fprint(out, op.ControlPlane.RollbackHint(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
 		}
 		if changesWorkerConfig(d) && slices.ContainsFunc(d.Controllers, func(u *drift.Update) bool {
 			return u.Entry.RunsKubelet()

@@ -257,7 +257,7 @@ const nodeDelay = 90 * time.Second
 
 // refresh observes the control plane again after a batch. For a while, it waits for Nodes that were ready before.
 func (r *reboot) refresh(ctx context.Context) error {
-	patience := time.Now().Add(min(nodeDelay, r.op.Settings.Timeout/2))
+	timeout := time.Now().Add(min(nodeDelay, r.op.Settings.Timeout/2))
 	return r.op.Settings.AwaitEvery(ctx, time.Second, "the API responds", func(context.Context) error {
 		r.op.Refresh(ctx)
 		objects := r.op.Snapshot.Objects
@@ -265,7 +265,7 @@ func (r *reboot) refresh(ctx context.Context) error {
 			return err
 		}
 		for _, n := range objects.Nodes {
-			if !n.Ready && slices.Contains(r.ready, n.Name) && time.Now().Before(patience) {
+			if !n.Ready && slices.Contains(r.ready, n.Name) && time.Now().Before(timeout) {
 				return fmt.Errorf("the Node %s isn't ready", n.Name)
 			}
 		}

@@ -13,7 +13,7 @@ func TestNoRepairStartsAnIsolatedMember(t *testing.T) {
 	w, e := movedCluster(t, cp1, cp2, cp3)
 	e.Alarms = []etcd.Alarm{{Member: 1, Type: etcd.NoSpace}}
 	op := operationtest.New(t, w, e, nil)
-	op.ControlPlane.Controllers()[0].Note = &k0s.Note{Isolated: true, Unchanged: true}
+	op.ControlPlane.Controllers()[0].Checkpoint = &k0s.Checkpoint{Isolated: true, Unchanged: true}
 	if r, err := planRepair(t.Context(), op, true); r != nil || err != nil {
 		t.Errorf("got %+v, %v", r, err)
 	}

@@ -21,7 +21,7 @@ func reviveAPI(cp *controlplane.ControlPlane) *repair {
 	r := &repair{}
 	var lines []string
 	for _, m := range interrupted {
-		r.renews, lines = append(r.renews, m.Name()), append(lines, m.Name()+": restore its former settings")
+		r.renews, lines = append(r.renews, m.Name()), append(lines, m.Name()+": restore its previous settings")
 	}
 	r.plan = "The API is down after an interrupted update. To make it work again:\n  " + strings.Join(lines, "\n  ") + "\n"
 	reviveAll := func(ctx context.Context) error {
@@ -29,11 +29,11 @@ func reviveAPI(cp *controlplane.ControlPlane) *repair {
 			return revive(ctx, cp, m)
 		})
 	}
-	r.steps = []step.Step{{ID: "revive-api", Title: "Restore the former settings", Detail: fixed(lines), Run: reviveAll}}
+	r.steps = []step.Step{{ID: "revive-api", Title: "Restore the previous settings", Detail: fixed(lines), Run: reviveAll}}
 	return r
 }
 
-// revive starts a controller with its former settings. If it has to keep the new k0s, which doesn't work with them, it
+// revive starts a controller with its previous settings. If it has to keep the new k0s, which doesn't work with them, it
 // tries those in the cluster file. The user may have corrected them.
 func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
 	service, err := m.K0s.Service(ctx, m.ServiceName())
@@ -43,7 +43,7 @@ func revive(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.
 	if err := m.Stop(ctx); err != nil { // otherwise, a new etcd could upgrade its data while the old binary returns
 		return err
 	}
-	upgraded, err := m.K0s.RestoreFormer(ctx, m.ServiceName())
+	upgraded, err := m.K0s.RestorePrevious(ctx, m.ServiceName())
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func backUp(title string, op *operation.Operation, controllers []*drift.Update) 
 	cp := op.ControlPlane
 	return controlplane.SaveBackup(title, cp, cp.Seed, controlplane.BeforeUpgrade).SkipIf(func() string {
 		interrupted := slices.ContainsFunc(controllers, func(u *drift.Update) bool {
-			return u.Service.Interrupted && !k0s.SameVersion(u.Service.FormerVersion, u.Service.Version)
+			return u.Service.Interrupted && !k0s.SameVersion(u.Service.PreviousVersion, u.Service.Version)
 		})
 		switch due := len(upgraded(controllers)); {
 		case due == 0:

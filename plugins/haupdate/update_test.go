@@ -29,8 +29,10 @@ func newWorker(name string) *drift.Update {
 }
 
 func TestCheckChanges(t *testing.T) {
-	goBack := func(to, former string) func(*drift.Update) {
-		return func(u *drift.Update) { u.Upgrade, u.Service.Interrupted, u.Service.FormerVersion = to, true, former }
+	rollBack := func(to, previous string) func(*drift.Update) {
+		return func(u *drift.Update) {
+			u.Upgrade, u.Service.Interrupted, u.Service.PreviousVersion = to, true, previous
+		}
 	}
 	for name, c := range map[string]struct {
 		change  func(*drift.Update)
@@ -41,9 +43,9 @@ func TestCheckChanges(t *testing.T) {
 		"skipped on a controller": {func(u *drift.Update) { u.Upgrade, u.Controller = "v1.37.0+k0s.0", &controlplane.Controller{} }, "v1.36"},
 		"downgrade":               {func(u *drift.Update) { u.Upgrade = "v1.35.5+k0s.0" }, "downgrade"},
 		"newer than the API":      {func(u *drift.Update) { u.Upgrade, u.APIVersion = "v1.35.5+k0s.0", "v1.35.5+k0s.0" }, ""},
-		"upgrade taken back":      {goBack("v1.35.5+k0s.0", "v1.35.5+k0s.0"), ""},
-		"back to another version": {goBack("v1.35.4+k0s.0", "v1.35.5+k0s.0"), "downgrade"},
-		"etcd can't go back":      {goBack("v1.35.5+k0s.0", ""), "downgrade"},
+		"upgrade taken back":      {rollBack("v1.35.5+k0s.0", "v1.35.5+k0s.0"), ""},
+		"back to another version": {rollBack("v1.35.4+k0s.0", "v1.35.5+k0s.0"), "downgrade"},
+		"etcd can't go back":      {rollBack("v1.35.5+k0s.0", ""), "downgrade"},
 		"pod network":             {func(u *drift.Update) { u.Fields = []config.Change{{Path: "spec.network.podCIDR"}} }, "podCIDR"},
 		"kubelet's directory":     {func(u *drift.Update) { u.Install.KubeletRootDir = "/data" }, "kubeletRootDir"},
 		"name of the Node":        {func(u *drift.Update) { u.Entry.Hostname = "other" }, "renamed"},

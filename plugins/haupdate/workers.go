@@ -79,7 +79,7 @@ func markWorkers(title string, s *machine.Settings, d *drift.Drift) step.Step {
 		},
 		Run: func(ctx context.Context) error {
 			return each(ctx, s, d.Workers, func(ctx context.Context, u *drift.Update) error {
-				return u.K0s.KeepFormer(ctx, u.ServiceName())
+				return u.K0s.KeepPrevious(ctx, u.ServiceName())
 			})
 		},
 	}
@@ -138,7 +138,7 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 		restart.Pause = drain
 	}
 	err := a.run(ctx, restart)
-	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the former settings don't work either
+	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the previous settings don't work either
 	if err == nil || ctx.Err() != nil || restart.Tried() && !wasBroken {
 		return err
 	}

@@ -171,7 +171,7 @@ func TestAddressFaults(t *testing.T) {
 	s.sh(loadBalancer, keepalived.LeaveCommand)
 	s.mustInit()
 	if left := s.sh(loadBalancer, "cat /etc/kubectl-ha/keepalived.conf; ip -o addr show to "+s.virtualAddress()+"; systemctl is-active haproxy"); left != "active" {
-		t.Errorf("the former load balancer must only run HAProxy, but has %s", left)
+		t.Errorf("the previous load balancer must only run HAProxy, but has %s", left)
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
 }

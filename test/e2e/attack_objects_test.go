@@ -25,7 +25,7 @@ func TestAttacksFromObjects(t *testing.T) {
 	s.write(file)
 	s.sh(first, "mkdir -p /var/lib/k0s/images "+dataDir+" && cp -r /var/lib/k0s/images "+dataDir) // for the pods
 	s.mustInit()
-	note, err := s.api().Note(t.Context())
+	note, err := s.api().SavedFile(t.Context())
 	s.must(err)
 	address := func(name string) string { return s.host(name).Address().String() }
 	run := func(name string, f func(s *site)) {

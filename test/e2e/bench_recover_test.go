@@ -110,7 +110,7 @@ func TestBenchRecoverUpgrade(t *testing.T) {
 
 	useFormat(newFormat)
 	s.editFile(k0sExecutable, newer)
-	name := s.wayBack(s.update(0))
+	name := s.rollbackHint(s.update(0))
 	s.createObject("after")
 	s.says(s.recover(1, "--from-backup="+name, replaceLab), "k0sBinaryPath")
 	s.editFile(newer, k0sExecutable)

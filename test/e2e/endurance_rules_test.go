@@ -228,7 +228,7 @@ func (r *round) findLeftoversOnHosts(ctx context.Context, members []string) erro
 		}
 		search := `for lock in /run/kubectl-ha/{control-plane,operation}.lock; do ! test -e $lock || flock -n $lock true || echo $lock; done
 			grep -slv '^#' /etc/k0s/*.token
-			ls -d /etc/{k0s,haproxy}/*{.part-,.former,-candidate,-unconfirmed}* /usr/local/bin/k0s.* /var/lib/k0s/kubectl-ha.{update,restore} 2>/dev/null; `
+			ls -d /etc/{k0s,haproxy}/*{.part-,.previous,-candidate,-unconfirmed}* /usr/local/bin/k0s.* /var/lib/k0s/kubectl-ha.{update,restore} 2>/dev/null; `
 		if !slices.Contains(members, h.Name()) {
 			search += "pgrep -l 'k0s|etcd|kube|containerd'; "
 		}

@@ -177,7 +177,7 @@ func TestLoadBalancerChangedByHand(t *testing.T) {
 		if err := s.host("cp4").Kill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		note, err := s.api().Note(t.Context())
+		note, err := s.api().SavedFile(t.Context())
 		if err != nil || strings.Contains(note, "command") {
 			t.Errorf("the ConfigMap must not contain a command: %v\n%s", err, note)
 		}

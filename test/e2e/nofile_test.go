@@ -42,7 +42,7 @@ func (s *site) withoutAFile() {
 	s.checkNote(all[:4]...)
 
 	maps := s.api().Client.CoreV1().ConfigMaps(metav1.NamespaceSystem)
-	if err := maps.Delete(s.t.Context(), kube.NoteName, metav1.DeleteOptions{}); err != nil {
+	if err := maps.Delete(s.t.Context(), kube.ConfigMapName, metav1.DeleteOptions{}); err != nil {
 		s.t.Fatal(err)
 	}
 	for _, args := range [][]string{{haJoin, joiner}, {haEject, "cp4", "--yes"}} {
@@ -69,7 +69,7 @@ func (s *site) withoutAFile() {
 	}
 	s.t.Setenv("LAB_SECRET", "hunter2")
 	s.writeNote(strings.Replace(note, "user: root", `user: "${LAB_SECRET:-root}"`, 1))
-	if r := s.byKubeconfig(haJoin, 1, "root@"+joiner); !strings.Contains(r.stderr, kube.NoteName+":") || strings.Contains(r.stderr, "hunter2") {
+	if r := s.byKubeconfig(haJoin, 1, "root@"+joiner); !strings.Contains(r.stderr, kube.ConfigMapName+":") || strings.Contains(r.stderr, "hunter2") {
 		s.t.Error("ha-join must refuse a variable, and not expand it")
 	}
 	s.writeNote(strings.ReplaceAll(note, "- role: controller\n", "- role: controller\n      installFlags: [--labels=from=configmap]\n"))
@@ -116,7 +116,7 @@ func (s *site) withoutAFile() {
 
 func (s *site) writeNote(text string) {
 	s.t.Helper()
-	if err := s.api().WriteNote(s.t.Context(), kube.Note{File: text}); err != nil {
+	if err := s.api().WriteNote(s.t.Context(), kube.ConfigMap{File: text}); err != nil {
 		s.t.Fatal(err)
 	}
 }

@@ -32,7 +32,7 @@ func TestRecoverFaultsRepairedByHand(t *testing.T) {
 	s.write(clusterFile{members: controller(guide...)})
 	s.mustInit()
 	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
-	_ = t.Run("the former survivor has older data", func(t *testing.T) {
+	_ = t.Run("the previous survivor has older data", func(t *testing.T) {
 		s := s.in(t)
 		s.loseQuorum(guide, cp1)
 		s.killedAt("route-to-survivor", haRecover, "--yes", "--powered-off="+cp2+","+cp3)
@@ -71,7 +71,7 @@ func TestRecoverFaultsRepairedByHand(t *testing.T) {
 		s.checkObjects(cp1, keys)
 		for _, name := range guide[:2] {
 			s.checkKept(r, name, "kept")
-			s.sh(name, "test /srv/etcd/member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && ! ls /srv/etcd/member/*.note")
+			s.sh(name, "test /srv/etcd/member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && ! ls /srv/etcd/member/*.checkpoint")
 		}
 	})
 }
@@ -194,26 +194,26 @@ func TestUpdateFaultsNewerEtcd(t *testing.T) {
 	s.editFile(wrong, "telemetry:")
 	s.update(0)
 
-	s.sh(name, "mkdir /etc/k0s/kubectl-ha.former")
+	s.sh(name, "mkdir /etc/k0s/kubectl-ha.previous")
 	s.editFile(newer, k0sExecutable)
 	s.says(s.update(1), "can't downgrade")
 	s.checkObjects(name, keys)
 }
 
-// TestUpdateFaultsNewerEtcdInterrupted kills such an upgrade while the API is down. By the next run, the former settings no
+// TestUpdateFaultsNewerEtcdInterrupted kills such an upgrade while the API is down. By the next run, the previous settings no
 // longer work either, so only the corrected cluster file can help.
 func TestUpdateFaultsNewerEtcdInterrupted(t *testing.T) {
 	newer, name := newerEtcd(t), guide[0]
 	s := newSite(t, name, loadBalancer)
-	s.sh(name, `touch /former.csv; echo '"' >/invalid.csv`)
+	s.sh(name, `touch /previous.csv; echo '"' >/invalid.csv`)
 	s.write(clusterFile{members: controller(name)})
-	s.editFile("api: {", "api: {extraArgs: {token-auth-file: /former.csv}, ")
+	s.editFile("api: {", "api: {extraArgs: {token-auth-file: /previous.csv}, ")
 	s.mustInit()
 
 	s.editFile(k0sExecutable, newer)
-	s.editFile("/former.csv", "/invalid.csv")
+	s.editFile("/previous.csv", "/invalid.csv")
 	s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
-	s.sh(name, "rm /former.csv")
+	s.sh(name, "rm /previous.csv")
 	s.editFile("extraArgs: {token-auth-file: /invalid.csv}, ", "")
 	s.says(s.update(0), "trying the settings in the cluster file")
 	s.checkUpdated()

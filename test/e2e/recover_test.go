@@ -120,7 +120,7 @@ func TestRecoverFaults(t *testing.T) {
 	})
 }
 
-// TestRecoverFaultsLateReturn brings lost controllers back after a new one has replaced them. Together, they have a quorum of the former cluster.
+// TestRecoverFaultsLateReturn brings lost controllers back after a new one has replaced them. Together, they have a quorum of the previous cluster.
 func TestRecoverFaultsLateReturn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "guide", "cp4")

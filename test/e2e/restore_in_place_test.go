@@ -74,7 +74,7 @@ func TestRestoreInPlace(t *testing.T) {
 		s.sh(guide[0], "k0s kubectl delete secret saved")
 		s.sh(guide[2], "rm "+key)
 		r := s.restoreFromPipe("good.tar.gz")
-		undo = s.wayBack(r)
+		undo = s.rollbackHint(r)
 		s.checkExactly(keys)
 		s.checkKept(r, guide[2], "after")
 		s.sh(guide[2], "k0s kubectl get secret saved")
@@ -223,8 +223,8 @@ func (s *site) restoreFromPipe(name string) result {
 	return r
 }
 
-// wayBack returns the name of the backup that a command has taken.
-func (s *site) wayBack(r result) string {
+// rollbackHint returns the name of the backup that a command has taken.
+func (s *site) rollbackHint(r result) string {
 	s.t.Helper()
 	match := regexp.MustCompile(`--from-backup (\S+)`).FindStringSubmatch(r.stdout)
 	if match == nil {

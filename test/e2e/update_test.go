@@ -75,8 +75,8 @@ func TestUpdate(t *testing.T) {
 
 	s.writeAPIArguments("event-ttl: 2h, audit-policy-file: /etc/issue") // the API server only notices that when it starts
 	s.underLoad(func() {
-		if r := s.update(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "former settings again") {
-			t.Error("the error must contain the cause, and say that the controller uses its former settings again")
+		if r := s.update(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "previous settings again") {
+			t.Error("the error must contain the cause, and say that the controller uses its previous settings again")
 		}
 	})
 	restarted := 0
@@ -100,7 +100,7 @@ func (s *site) checkUpdated(names ...string) {
 	s.t.Helper()
 	s.status(0, "-f", "cluster.yaml", "--wait=2m", "--interval=2s")
 	for _, name := range names {
-		if left := s.sh(name, "ls -d /etc/k0s/kubectl-ha.former* /usr/local/bin/k0s.* 2>/dev/null; true"); left != "" {
+		if left := s.sh(name, "ls -d /etc/k0s/kubectl-ha.previous* /usr/local/bin/k0s.* 2>/dev/null; true"); left != "" {
 			s.t.Errorf("leftovers on %s: %s", name, left)
 		}
 	}

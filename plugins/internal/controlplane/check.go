@@ -38,7 +38,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 			problem(m, "%s is enabled here or on %s, but not on both: use the same --disable-components for all "+
 				"controllers", Konnectivity, cp.Seed.Conn.Name())
 		case m.CA == "" && m.EtcdData:
-			problem(m, "found data of a former etcd member in %s: reset the host with `%s`", m.Entry.DataDirOrDefault(),
+			problem(m, "found data of a previous etcd member in %s: reset the host with `%s`", m.Entry.DataDirOrDefault(),
 				machine.ResetCommand(m.Entry))
 		}
 	}

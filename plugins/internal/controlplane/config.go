@@ -57,8 +57,8 @@ func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config
 		return object, changes
 	}
 	sans := []string{lb.Address}
-	if former := base.ExternalAddress(); former != "" && !config.SameAddress(former, lb.Address) {
-		sans = append(sans, former) // clients may still use it
+	if previous := base.ExternalAddress(); previous != "" && !config.SameAddress(previous, lb.Address) {
+		sans = append(sans, previous) // clients may still use it
 	}
 	for _, h := range lb.Hosts {
 		// The ConfigMap kubectl-ha must not add addresses to a certificate. The seed's configuration already has them.

@@ -16,7 +16,7 @@ import (
 
 // ConfigMap is the name of the ConfigMap kubectl-ha in messages. They show it where they'd otherwise show the name of
 // the cluster file.
-const ConfigMap = "kube-system/" + kube.NoteName
+const ConfigMap = "kube-system/" + kube.ConfigMapName
 
 // SaveHosts updates the ConfigMap kubectl-ha. For commands without a cluster file, it says how to reach the load
 // balancer and the controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't
@@ -44,7 +44,7 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 			if err != nil {
 				return err
 			}
-			return k.WriteNote(ctx, now)
+			return k.WriteConfigMap(ctx, now)
 		},
 	}
 }
@@ -59,19 +59,19 @@ func (cp *ControlPlane) SavedFile(ctx context.Context) (*config.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := k.Note(ctx)
+	text, err := k.SavedFile(ctx)
 	saved, _ := config.ParseConfigMap(ConfigMap, []byte(text)) // an empty text is invalid
 	return saved, err
 }
 
 // compareConfigMap returns the ConfigMap's content, and what it should be.
 func (cp *ControlPlane) compareConfigMap(ctx context.Context, leaving []etcd.Member) (
-	k *kube.Cluster, before, now kube.Note, err error,
+	k *kube.Cluster, before, now kube.ConfigMap, err error,
 ) {
 	if k, err = cp.API(ctx); err != nil {
 		return nil, before, now, err
 	}
-	if before, err = kube.ReadNote(ctx, k.ConfigMaps()); err != nil {
+	if before, err = kube.ReadConfigMap(ctx, k.ConfigMaps()); err != nil {
 		return nil, before, now, err
 	}
 	now.EtcdQuota = cp.sharedConfig().EtcdQuota()

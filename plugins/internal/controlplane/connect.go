@@ -161,7 +161,7 @@ func (m *Controller) closeEtcd() {
 
 // ask asks the etcd on a host for its view.
 func (cp *ControlPlane) ask(ctx context.Context, m *Controller) (view etcd.View, client Etcd, err error) {
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	if client, err = m.Etcd(ctx); err == nil {
 		view, err = client.View(ctx)

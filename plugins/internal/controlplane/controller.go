@@ -24,11 +24,11 @@ import (
 // Controller is a host with the role controller or controller+worker.
 type Controller struct {
 	*machine.Machine
-	Config   config.Object     // its k0s.yaml; nil if there is none
-	EtcdData bool              // it has an etcd database
-	Voter    bool              // it's a voting member of etcd
-	Note     *k0s.Note         // from an interrupted recovery or restore; nil if there's none
-	Seen     health.Controller // its part of the latest snapshot
+	Config     config.Object     // its k0s.yaml; nil if there is none
+	EtcdData   bool              // it has an etcd database
+	Voter      bool              // it's a voting member of etcd
+	Checkpoint *k0s.Checkpoint   // from an interrupted recovery or restore; nil if there's none
+	Seen       health.Controller // its part of the latest snapshot
 
 	configErr error      // why its k0s.yaml is invalid
 	wanted    config.K0s // from the cluster file
@@ -64,21 +64,23 @@ func (m *Controller) lacksData(ctx context.Context) bool {
 // identify finds out which cluster the host belongs to, its address there, its configuration, and what data it has.
 // It sends all requests at the same time, because each one takes a while if the host is far away.
 func (m *Controller) identify(ctx context.Context) error {
-	var mayHaveNote, hasToken bool
+	var mayHaveCheckpoint, hasToken bool
 	err := askAll(ctx, m.readConfig, m.readAddress, m.readCA,
 		func(ctx context.Context) (err error) { m.EtcdData, err = m.K0s.HasEtcdData(ctx); return err },
 		func(ctx context.Context) (err error) { hasToken, err = m.K0s.HasToken(ctx); return err },
-		func(ctx context.Context) error { mayHaveNote = m.K0s.MayHaveNote(ctx); return nil })
-	m.leftover, m.Note = m.EtcdData && hasToken, nil
-	if err == nil && mayHaveNote && m.BelongsToCluster() {
-		m.Note, err = m.K0s.Note(ctx, m.CA)
+		func(ctx context.Context) error { mayHaveCheckpoint = m.K0s.MayHaveCheckpoint(ctx); return nil })
+	m.leftover, m.Checkpoint = m.EtcdData && hasToken, nil
+	if err == nil && mayHaveCheckpoint && m.BelongsToCluster() {
+		m.Checkpoint, err = m.K0s.Checkpoint(ctx, m.CA)
 	}
 	return err
 }
 
 // Isolated reports whether an interrupted recovery has made the host the only member of its etcd. If k0s starts there,
 // there may be two control planes.
-func (m *Controller) Isolated() bool { return m.Note != nil && m.Note.Isolated && m.Note.Unchanged }
+func (m *Controller) Isolated() bool {
+	return m.Checkpoint != nil && m.Checkpoint.Isolated && m.Checkpoint.Unchanged
+}
 
 func askAll(ctx context.Context, questions ...func(context.Context) error) error {
 	return host.Each(ctx, questions, len(questions), func(ctx context.Context, ask func(context.Context) error) error {

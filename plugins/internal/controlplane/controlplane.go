@@ -34,8 +34,8 @@ type ControlPlane struct {
 	Override func(config.Connection) config.Connection
 	// Discovery is nil if there's a cluster file.
 	Discovery *Discovery
-	// Patience is how long a host, an etcd member or an API server may take to respond before it counts as unreachable.
-	Patience time.Duration
+	// RequestTimeout is how long a host, an etcd member or an API server may take to respond before it counts as unreachable.
+	RequestTimeout time.Duration
 
 	connect       Connectors
 	api           lazy[*apiClient]
@@ -44,12 +44,12 @@ type ControlPlane struct {
 	unlistedHosts []*Controller // of members that aren't in the file
 }
 
-// DefaultPatience is the default of ControlPlane.Patience.
-const DefaultPatience = 5 * time.Second
+// DefaultRequestTimeout is the default of ControlPlane.RequestTimeout.
+const DefaultRequestTimeout = 5 * time.Second
 
 // New returns the control plane of a cluster file. The state of its controllers isn't known yet.
 func New(settings *machine.Settings, file *config.File, connect Connectors) *ControlPlane {
-	cp := &ControlPlane{Settings: settings, File: file, Patience: DefaultPatience, connect: connect}
+	cp := &ControlPlane{Settings: settings, File: file, RequestTimeout: DefaultRequestTimeout, connect: connect}
 	for _, h := range file.Cluster.Controllers() {
 		cp.hosts = append(cp.hosts, cp.newController(&machine.Machine{Entry: h}))
 	}

@@ -241,7 +241,7 @@ func TestLocate(t *testing.T) {
 		api := apiWith()
 		text := strings.NewReplacer("10.10.0.2", "10.10.9.2",
 			"{address: 10.10.1.2, user: root}}", "{address: 127.0.0.1, port: 2202}, privateAddress: "+address+"}")
-		if err := api.WriteNote(t.Context(), kube.Note{File: text.Replace(machinetest.ClusterFile)}); err != nil {
+		if err := api.WriteConfigMap(t.Context(), kube.ConfigMap{File: text.Replace(machinetest.ClusterFile)}); err != nil {
 			t.Fatal(err)
 		}
 		cp := inspect(t, w, etcdtest.New(), api)
@@ -288,7 +288,7 @@ func TestCheckK0s(t *testing.T) {
 		},
 		"leftover data": {
 			func(w *machinetest.World) { w.Hosts[other].Files["/var/lib/k0s/etcd/member/snap/db"] = "" },
-			[]string{"root@10.10.1.2:22: found data of a former etcd member in /var/lib/k0s"},
+			[]string{"root@10.10.1.2:22: found data of a previous etcd member in /var/lib/k0s"},
 		},
 		"different data directory": {
 			func(w *machinetest.World) {

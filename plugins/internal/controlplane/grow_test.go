@@ -233,7 +233,7 @@ func TestSaveHosts(t *testing.T) {
 		{Conn: config.Connection{SSH: &config.SSH{Address: "10.10.0.2", User: "old"}}, Role: config.RoleController},
 	}, ""))
 	if err == nil {
-		err = api.WriteNote(t.Context(), kube.Note{File: string(before)})
+		err = api.WriteConfigMap(t.Context(), kube.ConfigMap{File: string(before)})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -250,7 +250,7 @@ func TestSaveHosts(t *testing.T) {
 		if reason, err := s.Skip(t.Context()); reason != "already up to date" || err != nil {
 			t.Errorf("got %q, %v", reason, err)
 		}
-		text, err := api.Note(t.Context())
+		text, err := api.SavedFile(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -270,7 +270,7 @@ func TestSaveHosts(t *testing.T) {
 	if got := save(e.List()[2]); got != "root@10.10.0.2:22 root@10.10.1.2:22" {
 		t.Errorf("while cp4 leaves: got %s", got)
 	}
-	if err := api.WriteNote(t.Context(), kube.Note{File: "{"}); err != nil {
+	if err := api.WriteConfigMap(t.Context(), kube.ConfigMap{File: "{"}); err != nil {
 		t.Fatal(err)
 	}
 	if got := save(); got != "root@10.10.0.2:22 root@10.10.1.2:22" {
@@ -279,7 +279,7 @@ func TestSaveHosts(t *testing.T) {
 	storage := map[string]any{"etcd": map[string]any{"extraArgs": map[string]any{"quota-backend-bytes": "8000000000"}}}
 	cp.Seed.Config = config.Object{"spec": map[string]any{"storage": storage}}
 	save()
-	if note, err := kube.ReadNote(t.Context(), api.ConfigMaps()); err != nil || note.EtcdQuota != 8e9 {
+	if note, err := kube.ReadConfigMap(t.Context(), api.ConfigMaps()); err != nil || note.EtcdQuota != 8e9 {
 		t.Errorf("after etcd's quota was raised: got %d, %v", note.EtcdQuota, err)
 	}
 }

@@ -19,13 +19,13 @@ func (cp *ControlPlane) locate(ctx context.Context) {
 	if len(lost) == 0 || witness == nil || !witness.Seen.Serving() {
 		return
 	}
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	k, err := witness.API(ctx)
 	if err != nil {
 		return // later steps need the API and report that
 	}
-	text, err := k.Note(ctx)
+	text, err := k.SavedFile(ctx)
 	if err != nil {
 		cp.Report.Warn(fmt.Sprintf("couldn't look up the addresses of unreachable controllers: %v", err))
 		return

@@ -34,21 +34,21 @@ func (m *Controller) StoredView(ctx context.Context) (etcd.View, error) {
 	return view, err
 }
 
-// Moved reports whether the member with the host's data has another address in the list, in k0s.yaml, or in the note of
-// an interrupted move. It goes by the member's ID, because a host can get the former address of another one.
+// Moved reports whether the member with the host's data has another address in the list, in k0s.yaml, or in the checkpoint of
+// an interrupted move. It goes by the member's ID, because a host can get the previous address of another one.
 func (m *Controller) Moved(id uint64, members []etcd.Member) (Move, bool) {
 	member, found := etcd.State{Members: members}.Member(id)
 	if !found || member.Idle() {
 		return Move{}, false
 	}
-	former := []string{member.PeerHost()}
+	previous := []string{member.PeerHost()}
 	if configured, _ := ipaddr.Parse(m.Config.PeerAddress()); !slices.Contains(m.Facts.Addresses, configured) {
-		former = append(former, m.Config.PeerAddress()) // otherwise, it's a wrong setting like any other
+		previous = append(previous, m.Config.PeerAddress()) // otherwise, it's a wrong setting like any other
 	}
-	if m.Note != nil {
-		former = append(former, m.Note.MovedFrom)
+	if m.Checkpoint != nil {
+		previous = append(previous, m.Checkpoint.MovedFrom)
 	}
-	for _, text := range former {
+	for _, text := range previous {
 		if from, err := ipaddr.Parse(text); err == nil && from.Unmap() != m.Address {
 			return Move{Controller: m, Member: member, From: from.Unmap()}, true
 		}
@@ -101,7 +101,7 @@ func (v Move) check(controllers []*Controller) error {
 	return nil
 }
 
-// originalRuns reports whether an etcd of the same cluster responds at the former address.
+// originalRuns reports whether an etcd of the same cluster responds at the previous address.
 func (v Move) originalRuns(ctx context.Context) bool {
 	served, err := machine.ServingCertificate(ctx, v.Conn, etcd.PeerAt(v.From))
 	if err != nil {

@@ -25,7 +25,7 @@ import (
 )
 
 // Observe returns a snapshot of the controllers and etcd, including members that aren't in the file. It asks all hosts
-// at the same time, changes nothing on them, and never fails as a whole. Each answer may take cp.Patience.
+// at the same time, changes nothing on them, and never fails as a whole. Each answer may take cp.RequestTimeout.
 //
 // It calls use with the first API server that's ready, without waiting for the others. That function can be nil.
 func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *health.Snapshot {
@@ -97,9 +97,9 @@ func (cp *ControlPlane) witness() *Controller {
 	return controllers[max(0, slices.IndexFunc(controllers, func(m *Controller) bool { return m.Seen.Serving() }))]
 }
 
-// WithPatience returns a context that ends when an answer takes too long.
-func (cp *ControlPlane) WithPatience(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(ctx, cp.Patience, fmt.Errorf("no response within %s", cp.Patience))
+// WithRequestTimeout returns a context that ends when an answer takes too long.
+func (cp *ControlPlane) WithRequestTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, cp.RequestTimeout, fmt.Errorf("no response within %s", cp.RequestTimeout))
 }
 
 // observe returns the state of a controller, except for what etcd knows.
@@ -117,7 +117,7 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 		return c
 	}
 	c.Components, c.Missing = m.components(m.Facts)
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	var asking sync.WaitGroup
 	asking.Go(func() { c.API, c.Konnectivity = observeAPI() })
@@ -126,21 +126,21 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))
 	c.Uptime, c.LockedBy, c.Certificates = state.Uptime, state.LockedBy, state.Certificates
-	c.Disk, c.Unfinished = cmp.Or(state.Disk, c.Disk), recordOf(m.Note, state.Updating)
+	c.Disk, c.Unfinished = cmp.Or(state.Disk, c.Disk), recordOf(m.Checkpoint, state.Updating)
 	return c
 }
 
 // recordOf returns the command that hasn't finished on a host, or nil.
-func recordOf(note *k0s.Note, updating bool) *health.Record {
+func recordOf(checkpoint *k0s.Checkpoint, updating bool) *health.Record {
 	switch {
-	case note.NeedsBackup():
+	case checkpoint.NeedsBackup():
 		return &health.Record{Command: "ha-recover", NeedsBackup: true}
-	case note != nil && note.Backup != nil:
+	case checkpoint != nil && checkpoint.Backup != nil:
 		return &health.Record{Command: "ha-recover", Restored: true}
-	case note != nil && note.MovedFrom != "":
+	case checkpoint != nil && checkpoint.MovedFrom != "":
 		return &health.Record{Command: "ha-update"}
-	case note != nil && (note.Unchanged || note.Isolated || len(note.Joining) > 0):
-		return &health.Record{Command: "ha-recover", Isolated: note.Isolated, Joining: len(note.Joining) > 0}
+	case checkpoint != nil && (checkpoint.Unchanged || checkpoint.Isolated || len(checkpoint.Joining) > 0):
+		return &health.Record{Command: "ha-recover", Isolated: checkpoint.Isolated, Joining: len(checkpoint.Joining) > 0}
 	case updating:
 		return &health.Record{Command: "ha-update"}
 	}
@@ -149,7 +149,7 @@ func recordOf(note *k0s.Note, updating bool) *health.Record {
 
 func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
 	ifReady func(*kube.Cluster)) (ready, agents *health.Cause) {
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	k, err := m.API(ctx)
 	if err != nil {
@@ -167,7 +167,7 @@ func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
 // observeFrom checks the API server of a controller that SSH can't reach, from another one.
 func (cp *ControlPlane) observeFrom(ctx context.Context, from *Controller, c *health.Controller,
 	members []etcd.Member) {
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	address := c.Address
 	if member, found := c.Member(members); found {
@@ -211,7 +211,7 @@ const storedTimeout = 30 * time.Second
 // investigate looks for more evidence about a reachable controller that doesn't work.
 func (cp *ControlPlane) investigate(ctx context.Context, m *Controller) {
 	c := &m.Seen
-	patient, cancel := cp.WithPatience(ctx)
+	patient, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	var asking sync.WaitGroup
 	defer asking.Wait()
@@ -258,7 +258,7 @@ func (m *Controller) components(facts *host.Facts) (enabled, missing []string) {
 
 // Performance reads what etcd has measured on each controller, by the controller's name.
 func (cp *ControlPlane) Performance(ctx context.Context) map[string]*etcd.Performance {
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	var mu sync.Mutex
 	measured := map[string]*etcd.Performance{}

@@ -119,7 +119,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 }
 
 // lacksPeer reports whether keepalived on the controller is off, or doesn't know another controller. Otherwise, it only
-// knows former ones. They do no harm until k0s restarts.
+// knows previous ones. They do no harm until k0s restarts.
 func (cp *ControlPlane) lacksPeer(m *Controller) bool {
 	return !m.Config.CPLB() || slices.ContainsFunc(cp.othersThan(m), func(address string) bool {
 		return !m.Config.HasPeer(address)

@@ -81,8 +81,8 @@ func TestPeersAreOnlyUpdatedIfTheyChange(t *testing.T) {
 	}
 }
 
-// If etcd tolerates no failure, a restart would interrupt the API. Former peers are no reason for that.
-func TestFormerPeersAreNoReasonToLoseTheQuorum(t *testing.T) {
+// If etcd tolerates no failure, a restart would interrupt the API. Previous peers are no reason for that.
+func TestPreviousPeersAreNoReasonToLoseTheQuorum(t *testing.T) {
 	w, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2, 10.10.2.2", "10.10.1.2": "10.10.0.2, 10.10.2.2"})
 	only(cp, cp.Controllers()[:2]...)
 	if err := UpdatePeers("", cp).Run(t.Context()); err != nil {

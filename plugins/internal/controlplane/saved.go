@@ -84,9 +84,9 @@ func SaveBackup(title string, cp *ControlPlane, from *Controller, occasion Occas
 	}
 }
 
-// WayBack says where the latest backup for an occasion is, and how to restore it. restore is the command without the
+// RollbackHint says where the latest backup for an occasion is, and how to restore it. restore is the command without the
 // backup. If there's no such backup from the last day, the result is empty.
-func (cp *ControlPlane) WayBack(ctx context.Context, occasion Occasion, restore string) string {
+func (cp *ControlPlane) RollbackHint(ctx context.Context, occasion Occasion, restore string) string {
 	all, _ := cp.SavedBackups(ctx) // the backup is safe, even if it isn't named
 	for _, b := range slices.Backward(all) {
 		if strings.HasPrefix(b.Name, string(occasion)) && time.Since(b.Taken) < 24*time.Hour {

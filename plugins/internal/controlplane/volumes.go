@@ -12,7 +12,7 @@ func (cp *ControlPlane) WarnOfVolumes(ctx context.Context, via *Controller, node
 	if len(nodes) == 0 || via == nil || !via.Running() {
 		return
 	}
-	ctx, cancel := cp.WithPatience(ctx)
+	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	var bound map[string][]string
 	k, err := via.API(ctx) // cp.API would stay connected, and make later steps use an API without quorum

@@ -114,7 +114,7 @@ func (cp *ControlPlane) copyManifests(ctx context.Context, m *Controller) error 
 		}
 		if own.Files[name] != "" {
 			cp.Report.Warn(fmt.Sprintf("%s gets the manifest %s from %s: its own is now %s", m.Name(), name, donor.Name(),
-				m.K0s.ManifestPath(name)+machine.FormerManifest))
+				m.K0s.ManifestPath(name)+machine.PreviousManifest))
 		}
 	}
 	return nil

@@ -121,7 +121,7 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error
 func (u *Update) CheckUpgrade(to k0s.Version) error {
 	from, err := k0s.ParseVersion(u.Service.Version)
 	// The user can take back an upgrade that hasn't finished on this host.
-	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.FormerVersion) {
+	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.PreviousVersion) {
 		return err
 	}
 	// A drained kubelet can skip minor versions. It goes back if a restore has left it newer than the API servers.

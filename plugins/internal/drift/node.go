@@ -67,11 +67,11 @@ var startupTaint = regexp.MustCompile(`/(agent-not-ready|not-ready|unregistered|
 // compareNode returns what has to change on a host's Node. It only removes what the host's flags had until now, so the
 // labels and taints of others stay.
 func compareNode(host *Update, n kube.Node) *NodeUpdate {
-	former, wanted := registrationOf(host.Service.Args), registrationOf(host.Install.Args())
+	previous, wanted := registrationOf(host.Service.Args), registrationOf(host.Install.Args())
 	removed, added := registrationOf(nil), registrationOf(nil)
 	var labels, taints []string
 	for _, key := range slices.Sorted(maps.Keys(n.Labels)) {
-		value, wasSet := former.labels[key]
+		value, wasSet := previous.labels[key]
 		_, stays := wanted.labels[key]
 		if wasSet && !stays && value == n.Labels[key] && !restrictedLabel.MatchString(key) {
 			removed.labels[key] = n.Labels[key]
@@ -90,7 +90,7 @@ func compareNode(host *Update, n kube.Node) *NodeUpdate {
 		labels = append(labels, "+ "+key+"="+host.Entry.ShowFlag("labels", wanted.labels[key]))
 	}
 	for _, t := range n.Taints {
-		if !hasTaint(wanted.taints, t) && (replaces(wanted.taints, t) || hasTaint(former.taints, t)) {
+		if !hasTaint(wanted.taints, t) && (replaces(wanted.taints, t) || hasTaint(previous.taints, t)) {
 			removed.taints = append(removed.taints, t)
 			taints = append(taints, "- "+t.Key+":"+string(t.Effect))
 		}
@@ -117,7 +117,7 @@ func hasTaint(list []corev1.Taint, t corev1.Taint) bool {
 // Apply makes the changes on a Node.
 func (u *NodeUpdate) Apply(n *corev1.Node) { exchange(n, u.removed, u.added) }
 
-// Revert reverts Apply, for a host that keeps its former flags.
+// Revert reverts Apply, for a host that keeps its previous flags.
 func (u *NodeUpdate) Revert(n *corev1.Node) { exchange(n, u.added, u.removed) }
 
 // exchange replaces some of a Node's labels and taints with others.

@@ -14,7 +14,7 @@ import (
 )
 
 func TestApplyToNode(t *testing.T) {
-	for name, c := range map[string]struct{ node, former, wanted, want string }{
+	for name, c := range map[string]struct{ node, previous, wanted, want string }{
 		"a label changes":     {"--labels=a=1,b=2,theirs=3", "--labels=a=1,b=2", "--labels=a=2", "--labels=a=2,theirs=3"},
 		"someone took it":     {"--labels=a=theirs", "--labels=a=1", "", "--labels=a=theirs"},
 		"flags had no effect": {"", "--labels=a=1 --taints=t:NoSchedule", "--labels=a=1 --taints=t:NoSchedule", "--labels=a=1 --taints=t:NoSchedule"},
@@ -28,20 +28,20 @@ func TestApplyToNode(t *testing.T) {
 		},
 	} {
 		n := nodeWith(c.node)
-		for _, u := range compare(n, c.former, c.wanted) {
+		for _, u := range compare(n, c.previous, c.wanted) {
 			u.Apply(n)
 		}
 		if got, want := describeNode(n), describeNode(nodeWith(c.want)); got != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
-		if again := compare(n, c.former, c.wanted); len(again) > 0 {
+		if again := compare(n, c.previous, c.wanted); len(again) > 0 {
 			t.Errorf("%s: a second run changes %v", name, again[0].Changes)
 		}
 	}
 }
 
 func TestRevertRestoresWhatTheNodeHad(t *testing.T) {
-	for name, c := range map[string]struct{ node, former, wanted string }{
+	for name, c := range map[string]struct{ node, previous, wanted string }{
 		"labels change":           {"--labels=a=1,b=2,theirs=3", "--labels=a=1,b=2", "--labels=a=2,c=3"},
 		"taints change":           {"--taints=t=1:NoSchedule,u:NoSchedule", "--taints=t=1:NoSchedule,u:NoSchedule", "--taints=t=2:NoSchedule"},
 		"someone else's value":    {"--labels=a=theirs", "--labels=a=1", "--labels=a=2"},
@@ -50,7 +50,7 @@ func TestRevertRestoresWhatTheNodeHad(t *testing.T) {
 		"a worker claims a taint": {"--taints=t=1:NoSchedule", "--taints=t=2:NoSchedule,u:NoExecute", "--labels=a=1"},
 	} {
 		n := nodeWith(c.node)
-		u := compare(n, c.former, c.wanted)[0]
+		u := compare(n, c.previous, c.wanted)[0]
 		u.Apply(n)
 		u.Revert(n)
 		if got, want := describeNode(n), describeNode(nodeWith(c.node)); got != want {
@@ -70,10 +70,10 @@ func nodeWith(flags string) *corev1.Node {
 func describeNode(n *corev1.Node) string { return fmt.Sprint(n.Labels, n.Spec.Taints) }
 
 // compare returns the update of a worker's Node, if there's one.
-func compare(n *corev1.Node, former, wanted string) []*NodeUpdate {
+func compare(n *corev1.Node, previous, wanted string) []*NodeUpdate {
 	d := &Drift{Workers: []*Update{{
 		Machine: &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: n.Name}},
-		Service: k0s.Service{Args: strings.Fields(former)}, Install: k0s.Install{Flags: strings.Fields(wanted)},
+		Service: k0s.Service{Args: strings.Fields(previous)}, Install: k0s.Install{Flags: strings.Fields(wanted)},
 	}}}
 	d.CompareNodes([]kube.Node{kube.NodeOf(n.DeepCopy())})
 	return d.Nodes

@@ -151,9 +151,9 @@ func TestForgottenLoadBalancer(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cluster, balancer, _ := strings.Cut(clusterFile, "spec: {address: 10.10.4.10}")
-			note := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.NoteName}, Data: map[string]string{}}
+			note := &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.ConfigMapName}, Data: map[string]string{}}
 			if c.document != "" {
-				note.Data[kube.NoteKey] = cluster + c.document + balancer
+				note.Data[kube.FileKey] = cluster + c.document + balancer
 			}
 			cluster, _, _ = strings.Cut(clusterFile, "---\n")
 			w := machinetest.New(t, cluster+"  k0s: {config: {spec: {api: {externalAddress: 10.10.4.10}}}}\n")

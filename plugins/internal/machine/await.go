@@ -17,7 +17,7 @@ func (s *Settings) AwaitK0s(ctx context.Context, m *Machine, what string, condit
 	})
 }
 
-// AwaitStart is like AwaitK0s, but has more patience. It's for hosts whose components also wait for other hosts.
+// AwaitStart is like AwaitK0s, but has more timeout. It's for hosts whose components also wait for other hosts.
 func (s *Settings) AwaitStart(ctx context.Context, m *Machine, what string,
 	condition func(context.Context) error) error {
 	began := time.Now()

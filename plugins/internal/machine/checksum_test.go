@@ -113,7 +113,7 @@ func TestDiffsOfFilesHideSecrets(t *testing.T) {
 		entry := "role: worker, files: [{dst: /etc/a, " + c.entry + "}],"
 		w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "role: worker,", entry, 1))
 		m, conn := w.Machines()[3], w.Hosts["10.10.20.2"]
-		conn.Files["/etc/a"] = "same\nformer\n"
+		conn.Files["/etc/a"] = "same\nprevious\n"
 		conn.Answer = func(string) (string, error) { return c.mode + " root 0 root 0 12:abc  -", nil }
 		files, err := m.ChangedFiles(t.Context(), new(machine.Samples), false)
 		if err != nil || len(files) != 1 {

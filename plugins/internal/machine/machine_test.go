@@ -111,12 +111,12 @@ func TestNode(t *testing.T) {
 	for name, c := range map[string]struct {
 		hostname, inFile, machineID, address, want string
 	}{
-		"hostname":                       {"w1", "", "aa", "10.0.0.1", "w1"},
-		"name in the file":               {"w3", "Prod-3", "", "10.0.0.3", "prod-3"},
-		"machine ID and address":         {"w2", "", "aa", "10.0.0.2", "prod-2"},
-		"joined before it got its name":  {"w1", "prod-1", "aa", "10.0.0.1", "w1"},
-		"same machine ID, not joined":    {"w4", "", "aa", "10.0.0.4", ""},
-		"former address of another host": {"w5", "", "dd", "10.0.0.3", ""},
+		"hostname":                         {"w1", "", "aa", "10.0.0.1", "w1"},
+		"name in the file":                 {"w3", "Prod-3", "", "10.0.0.3", "prod-3"},
+		"machine ID and address":           {"w2", "", "aa", "10.0.0.2", "prod-2"},
+		"joined before it got its name":    {"w1", "prod-1", "aa", "10.0.0.1", "w1"},
+		"same machine ID, not joined":      {"w4", "", "aa", "10.0.0.4", ""},
+		"previous address of another host": {"w5", "", "dd", "10.0.0.3", ""},
 	} {
 		m := &Machine{
 			Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: c.inFile},

@@ -44,8 +44,8 @@ func (m *Machine) measureManifests(f *config.UploadFile, digests map[string]stri
 	}
 }
 
-// FormerManifest is added to the name of a manifest that CopyManifest replaces. k0s ignores such a file.
-const FormerManifest = ".before-join"
+// PreviousManifest is added to the name of a manifest that CopyManifest replaces. k0s ignores such a file.
+const PreviousManifest = ".before-join"
 
 // CopyManifest streams a manifest from another controller, while k0s doesn't run on this one. Only root can read the
 // copy, because the mode of the original's folder may protect secrets in it.
@@ -57,7 +57,7 @@ func (m *Machine) CopyManifest(ctx context.Context, s *Settings, from *Machine, 
 	const keep = shell.FileFunctions + `locate_name "$1"
 [ ! -e "$real" ] || { enter "${real%/*}" && mv -T "./${real##*/}" "./${real##*/}$2"; }`
 	to := m.K0s.ManifestPath(name)
-	if _, err := m.Conn.Output(ctx, shell.Script(keep, to, FormerManifest), nil); err != nil {
+	if _, err := m.Conn.Output(ctx, shell.Script(keep, to, PreviousManifest), nil); err != nil {
 		return fmt.Errorf("renaming %s: %w", to, err)
 	}
 	return m.put(ctx, s, &config.UploadFile{}, file, to, 0o600)

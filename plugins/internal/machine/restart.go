@@ -12,11 +12,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// Restart is how all commands restart k0s on a host. If k0s doesn't work afterwards, the host gets its former settings
+// Restart is how all commands restart k0s on a host. If k0s doesn't work afterwards, the host gets its previous settings
 // back. The titles of the steps appear on the host's line of the progress output. Only Host and Start are required.
 type Restart struct {
 	Host *Machine
-	// Interrupted says that an earlier run didn't finish, so k0s may not be running with the former settings.
+	// Interrupted says that an earlier run didn't finish, so k0s may not be running with the previous settings.
 	Interrupted bool
 
 	// Check returns an error if k0s must not stop now. It's also called right before every restart.
@@ -27,7 +27,7 @@ type Restart struct {
 	Pause step.Step
 	// HandOver gives the host's duties to other hosts.
 	HandOver func(context.Context) error
-	// Change writes the new settings, and its Undo restores the former ones. Without Undo, there's no going back.
+	// Change writes the new settings, and its Undo restores the previous ones. Without Undo, there's no going back.
 	Change step.Step
 	// Offline is the part of the change that needs a stopped k0s. It has to stop k0s itself.
 	Offline step.Step
@@ -48,7 +48,7 @@ const (
 	untouched stage = iota
 	written         // k0s doesn't use the new settings yet
 	restarted       // k0s may not work
-	restored        // it works with the former settings
+	restored        // it works with the previous settings
 	updated         // it works with the new settings
 )
 
@@ -59,7 +59,7 @@ func (r *Restart) steps(run context.Context) []step.Step {
 	all := slices.Concat([]step.Step{check}, prepare, []step.Step{
 		r.Pause,
 		{Run: r.HandOver},
-		{Run: r.reach(written), Undo: func(context.Context) error { return r.goBack(run) }},
+		{Run: r.reach(written), Undo: func(context.Context) error { return r.rollBack(run) }},
 		{Title: "changing its settings", Run: r.Change.Run},
 		check,
 		{Run: r.reach(restarted)},
@@ -96,24 +96,24 @@ func (r *Restart) reach(s stage) func(context.Context) error {
 	}
 }
 
-// goBack restores the former settings, and restarts k0s if it may be using others.
-func (r *Restart) goBack(ctx context.Context) error {
+// rollBack restores the previous settings, and restarts k0s if it may be using others.
+func (r *Restart) rollBack(ctx context.Context) error {
 	inUse := r.stage == restarted || r.Interrupted
 	lost := errors.Is(r.problems[0], host.ErrDisconnected) // to any host, so the new settings aren't the cause
 	if r.Change.Undo == nil || r.stage == updated || inUse && lost || ctx.Err() != nil {
 		return step.ErrIrreversible
 	}
-	r.line.Update("restoring its former settings")
+	r.line.Update("restoring its previous settings")
 	err := r.Change.Undo(ctx)
 	if lost && errors.Is(err, host.ErrDisconnected) {
 		return step.ErrIrreversible
 	}
 	if err == nil && inUse {
-		r.line.Update("restarting with its former settings")
+		r.line.Update("restarting with its previous settings")
 		err = r.startAgain(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("going back to the former settings failed, too: %w", err)
+		return fmt.Errorf("going back to the previous settings failed, too: %w", err)
 	}
 	r.stage = restored
 	return nil
@@ -146,7 +146,7 @@ func (r *Restart) Run(ctx context.Context, reporter *report.Reporter) error {
 		return fmt.Errorf("%w\nThe update of %s isn't finished. Once the problem is fixed, run the same command again",
 			err, name)
 	case r.stage == restored:
-		return fmt.Errorf("%w\n%s uses its former settings again", err, name)
+		return fmt.Errorf("%w\n%s uses its previous settings again", err, name)
 	}
 	return err
 }

@@ -76,7 +76,7 @@ var errDue = errors.New("a step has something to do")
 // settled reports whether all hosts are in the cluster, k0s is running on the controllers, and no recovery is
 // unfinished.
 func (op *Operation) settled() bool {
-	unsettled := func(m *controlplane.Controller) bool { return !m.Voter || !m.Running() || m.Note != nil }
+	unsettled := func(m *controlplane.Controller) bool { return !m.Voter || !m.Running() || m.Checkpoint != nil }
 	cp := op.ControlPlane
 	return len(cp.Unlisted) == 0 && len(machine.FilterNew(op.Hosts())) == 0 &&
 		!slices.ContainsFunc(cp.Controllers(), unsettled)

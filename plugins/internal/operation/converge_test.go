@@ -23,7 +23,7 @@ func TestSurvey(t *testing.T) {
 		reason            string
 		skipErr, checkErr error
 		lease             coordinationv1.LeaseSpec
-		note              *k0s.Note
+		note              *k0s.Checkpoint
 		idle              bool
 	}{
 		"nothing to do":            {reason: "done", idle: true},
@@ -31,7 +31,7 @@ func TestSurvey(t *testing.T) {
 		"a step can't tell":        {reason: "done", skipErr: broken},
 		"the cluster is unhealthy": {reason: "done", checkErr: broken},
 		"the Lease has a holder":   {reason: "done", lease: coordinationv1.LeaseSpec{HolderIdentity: new("anna")}},
-		"a recovery is unfinished": {reason: "done", note: &k0s.Note{}},
+		"a recovery is unfinished": {reason: "done", note: &k0s.Checkpoint{}},
 		"another command has just ended": {
 			reason: "done", lease: coordinationv1.LeaseSpec{RenewTime: new(metav1.NowMicro())},
 		},

@@ -58,7 +58,7 @@ func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
 // NewControlPlane returns the control plane of o.Cluster. The state of its controllers isn't known yet.
 func (o *Options) NewControlPlane(s *machine.Settings, connect controlplane.Connectors) *controlplane.ControlPlane {
 	cp := controlplane.New(s, o.Cluster, connect)
-	cp.Override, cp.Patience = o.Override, o.RequestTimeout
+	cp.Override, cp.RequestTimeout = o.Override, o.RequestTimeout
 	if o.Fileless() {
 		cp.Discovery = &o.discovery
 	}

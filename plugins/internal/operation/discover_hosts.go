@@ -19,7 +19,7 @@ var errNoLoadBalancer = errors.New("no HAProxy host specified: pass -f FILE or -
 // the load balancer's hosts, so Text leaves out those from the ConfigMap. server is the URL in the kubeconfig.
 func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server string,
 	balancersNamed bool) ([]byte, error) {
-	note, err := api.Note(ctx)
+	note, err := api.SavedFile(ctx)
 	if err != nil {
 		return nil, err
 	}

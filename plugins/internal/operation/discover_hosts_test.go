@@ -68,8 +68,8 @@ func controllerNode(name, address string) *corev1.Node {
 // cluster returns an API with these objects. If text isn't empty, the ConfigMap kubectl-ha contains it.
 func cluster(text string, nodes []runtime.Object, objects ...runtime.Object) *kube.Cluster {
 	if text != "" {
-		nodes = append(nodes, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: kube.NoteName},
-			Data: map[string]string{kube.NoteKey: text}})
+		nodes = append(nodes, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: "kube-system", Name: kube.ConfigMapName},
+			Data: map[string]string{kube.FileKey: text}})
 	}
 	return &kube.Cluster{
 		Client: fake.NewClientset(nodes...),

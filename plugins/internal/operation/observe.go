@@ -32,7 +32,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	var asking sync.WaitGroup
 	ask := func(question func(context.Context)) {
 		asking.Go(func() {
-			ctx, cancel := cp.WithPatience(ctx)
+			ctx, cancel := cp.WithRequestTimeout(ctx)
 			defer cancel()
 			question(ctx)
 		})

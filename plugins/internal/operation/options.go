@@ -72,7 +72,7 @@ type Options struct {
 func NewOptions(streams genericiooptions.IOStreams) Options {
 	return Options{
 		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
-		RequestTimeout: controlplane.DefaultPatience, EditFile: true,
+		RequestTimeout: controlplane.DefaultRequestTimeout, EditFile: true,
 		NotAwaited: func(health.Controller) bool { return false },
 		flags:      new(pflag.FlagSet),
 	}

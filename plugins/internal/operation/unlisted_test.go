@@ -44,8 +44,8 @@ func TestCheckUnlistedBalancers(t *testing.T) {
 		}
 		saved := machinetest.ClusterFile + "    - ssh: {address: " + unlisted + ", user: root}\n  address: " + c.saved + "\n"
 		client, dynamic := kubetest.New(&corev1.ConfigMap{
-			ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.NoteName},
-			Data:       map[string]string{kube.NoteKey: saved},
+			ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.ConfigMapName},
+			Data:       map[string]string{kube.FileKey: saved},
 		})
 		op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
 		problems := op.CheckUnlistedBalancers(t.Context())

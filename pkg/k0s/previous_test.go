@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestFormerSettingsAreRestored(t *testing.T) {
+func TestPreviousSettingsAreRestored(t *testing.T) {
 	m := newShellMachine(t, "/etc/k0s", "/etc/systemd/system/k0scontroller.service.d")
 	const binary, unit, certificate = "/usr/local/bin/k0s", "/etc/systemd/system/k0scontroller.service", "/etc/k0s/oidc.pem"
 	before := map[string]string{binary: "old binary", ConfigPath: "old config", unit: "old unit"}
@@ -28,21 +28,21 @@ func TestFormerSettingsAreRestored(t *testing.T) {
 		t.Errorf("got %+v, %v", s, err)
 	}
 	for range 2 { // it can be interrupted, too
-		if _, err := n.RestoreFormer(t.Context(), ControllerService); err != nil {
+		if _, err := n.RestorePrevious(t.Context(), ControllerService); err != nil {
 			t.Fatal(err)
 		}
 		if got := m.contents(binary, ConfigPath, unit, EnvironmentPath, certificate); !maps.Equal(got, before) {
 			t.Errorf("restored %v, want %v", got, before)
 		}
 	}
-	if err := n.DropFormer(t.Context()); err != nil {
+	if err := n.DropPrevious(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if s, err := n.Service(t.Context(), ControllerService); err != nil || s.Interrupted {
-		t.Errorf("after DropFormer: %+v, %v", s, err)
+		t.Errorf("after DropPrevious: %+v, %v", s, err)
 	}
-	if got := m.contents(binary + ".former"); len(got) > 0 {
-		t.Error("DropFormer left the former binary")
+	if got := m.contents(binary + ".previous"); len(got) > 0 {
+		t.Error("DropPrevious left the previous binary")
 	}
 }
 
@@ -52,7 +52,7 @@ func TestGoingBackLeavesNoEmptyStack(t *testing.T) {
 	m.write(DefaultBinary, "old binary", 0o755)
 	m.upgrade(n, stack+"/a.yaml")
 	m.replace(stack+"/a.yaml", "new")
-	_, err := n.RestoreFormer(t.Context(), ControllerService)
+	_, err := n.RestorePrevious(t.Context(), ControllerService)
 	if _, missing := os.Stat(m.root + stack); err != nil || missing == nil {
 		t.Errorf("the folder is still there: %v", err)
 	}
@@ -62,7 +62,7 @@ func TestGoingBackLeavesNoEmptyStack(t *testing.T) {
 func (m *shellMachine) upgrade(n *Instance, files ...string) {
 	m.t.Helper()
 	m.write(DefaultBinary+".new", "#!/bin/sh\necho v1.37.10+k0s.0\n", 0o755)
-	err := n.KeepFormer(m.t.Context(), ControllerService, files...)
+	err := n.KeepPrevious(m.t.Context(), ControllerService, files...)
 	if err = errors.Join(err, os.Rename(m.root+DefaultBinary+".new", m.root+DefaultBinary)); err != nil {
 		m.t.Fatal(err)
 	}
@@ -77,7 +77,7 @@ func TestGoingBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		since       func(*shellMachine)
 		interrupted bool
-		former      string
+		previous    string
 	}{
 		"same etcd":                       {func(m *shellMachine) { runEtcd(m, "3.6.15", "3.6.0") }, true, "v1.36.3+k0s.0"},
 		"other members have the old etcd": {func(m *shellMachine) { runEtcd(m, "3.7.1", "3.6.0") }, true, "v1.36.3+k0s.0"},
@@ -90,14 +90,14 @@ func TestGoingBack(t *testing.T) {
 		runEtcd(m, "3.6.14", "3.6.0")
 		m.upgrade(n)
 		c.since(m)
-		if s, err := n.Service(t.Context(), ControllerService); err != nil || s.Interrupted != c.interrupted || s.FormerVersion != c.former {
+		if s, err := n.Service(t.Context(), ControllerService); err != nil || s.Interrupted != c.interrupted || s.PreviousVersion != c.previous {
 			t.Errorf("%s: got %+v, %v", name, s, err)
 		}
 		if !c.interrupted {
 			continue
 		}
-		upgraded, err := n.RestoreFormer(t.Context(), ControllerService)
-		if err != nil || upgraded != (c.former == "") || upgraded == (m.read(DefaultBinary) == old) {
+		upgraded, err := n.RestorePrevious(t.Context(), ControllerService)
+		if err != nil || upgraded != (c.previous == "") || upgraded == (m.read(DefaultBinary) == old) {
 			t.Errorf("%s: upgraded is %v, %v", name, upgraded, err)
 		}
 	}
@@ -121,22 +121,22 @@ func (m *shellMachine) contents(paths ...string) map[string]string {
 	return found
 }
 
-func TestFormerSettingsFollowNoLinksOfOtherUsers(t *testing.T) {
+func TestPreviousSettingsFollowNoLinksOfOtherUsers(t *testing.T) {
 	m := newShellMachine(t, "/etc/k0s", "/etc/shared")
 	const file, secret = "/etc/shared/file", "/etc/k0s/secret"
 	m.write(file, "the user's", 0o644)
 	m.write(secret, "secret", 0o600)
 	n := &Instance{Conn: m}
-	m.must(errors.Join(os.Chmod(m.root+"/etc/shared", 0o777), n.KeepFormer(t.Context(), ControllerService, file)))
-	_, err := n.RestoreFormer(t.Context(), ControllerService)
+	m.must(errors.Join(os.Chmod(m.root+"/etc/shared", 0o777), n.KeepPrevious(t.Context(), ControllerService, file)))
+	_, err := n.RestorePrevious(t.Context(), ControllerService)
 	m.must(errors.Join(err, os.Remove(m.root+file), os.Symlink(m.root+secret, m.root+file)))
-	if _, err := n.RestoreFormer(t.Context(), ControllerService); err == nil || m.read(secret) != "secret" {
-		t.Errorf("RestoreFormer wrote through the link: %v", err)
+	if _, err := n.RestorePrevious(t.Context(), ControllerService); err == nil || m.read(secret) != "secret" {
+		t.Errorf("RestorePrevious wrote through the link: %v", err)
 	}
-	if err := n.DropFormer(t.Context()); err != nil {
+	if err := n.DropPrevious(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.KeepFormer(t.Context(), ControllerService, file); err == nil {
-		t.Error("KeepFormer read through the link")
+	if err := n.KeepPrevious(t.Context(), ControllerService, file); err == nil {
+		t.Error("KeepPrevious read through the link")
 	}
 }

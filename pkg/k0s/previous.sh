@@ -1,5 +1,5 @@
 # Arguments: keep|restore|drop SERVICE FILE...
-# It needs shell.RemoveFunctions and formerChecks.
+# It needs shell.RemoveFunctions and previousChecks.
 set -e
 action=$1 service=$2
 shift 2
@@ -44,7 +44,7 @@ keep)
 	mkdir -p -m 0700 "$dir.part"
 	save "$dir.part" "$@"
 	# The binary is replaced by a rename, so that a link is enough.
-	ln -f "$binary" "$binary.former" 2>/dev/null || cp -p "$binary" "$binary.former"
+	ln -f "$binary" "$binary.previous" 2>/dev/null || cp -p "$binary" "$binary.previous"
 	mv "$dir.part" "$dir"
 	sync "${dir%/*}"
 	;;
@@ -65,12 +65,12 @@ restore)
 			)
 		fi
 	done <"$dir/list"
-	if [ "$binary" -ef "$binary.former" ]; then
+	if [ "$binary" -ef "$binary.previous" ]; then
 		:
 	elif etcd_upgraded; then
 		echo upgraded
 	else
-		ln -f "$binary.former" "$binary.part" 2>/dev/null || cp -p "$binary.former" "$binary.part"
+		ln -f "$binary.previous" "$binary.part" 2>/dev/null || cp -p "$binary.previous" "$binary.part"
 		mv -f "$binary.part" "$binary"
 	fi
 	# `k0s install --force` first disables the service. This also reloads its unit.
@@ -83,6 +83,6 @@ restore)
 drop)
 	remove "$dir.part"
 	[ ! -d "$dir" ] || mv "$dir" "$dir.part"
-	remove "$dir.part" "$binary.former" "$marker"
+	remove "$dir.part" "$binary.previous" "$marker"
 	;;
 esac

@@ -15,10 +15,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Note tells the next run how far an interrupted recovery, restore or move has come. It's in etcd's data, so it
-// disappears with that data. The host may have been repaired since, so compare the note with the host before you use
+// Checkpoint tells the next run how far an interrupted recovery, restore or move has come. It's in etcd's data, so it
+// disappears with that data. The host may have been repaired since, so compare the checkpoint with the host before you use
 // it.
-type Note struct {
+type Checkpoint struct {
 	Cluster string    `json:"cluster"` // fingerprint of the cluster's CA
 	Began   time.Time `json:"began"`   // when the first run began
 
@@ -29,7 +29,7 @@ type Note struct {
 	// OutOfService has the SSH addresses of the workers that were out of service when a restore began.
 	OutOfService []string `json:"outOfService,omitempty"`
 
-	// MovedFrom is the host's former address, while ha-update moves it to a new one.
+	// MovedFrom is the host's previous address, while ha-update moves it to a new one.
 	MovedFrom string `json:"movedFrom,omitempty"`
 
 	EtcdCluster uint64        `json:"etcdCluster,omitempty"` // ID of etcd's cluster, which a restore changes
@@ -40,18 +40,18 @@ type Note struct {
 	Isolated    bool          `json:"isolated,omitempty"`    // etcd may have removed the other members from this data
 	Joining     []string      `json:"joining,omitempty"`     // SSH addresses of the controllers that still have to join
 
-	// Unchanged is set if etcd hasn't added anything to its log since the command that left the note.
+	// Unchanged is set if etcd hasn't added anything to its log since the command that left the checkpoint.
 	Unchanged bool `json:"-"`
 }
 
-// NeedsBackup reports whether the note is from a restore that only the same command can finish. If the user has started
-// k0s again with the data from before, that restore is over. The note can be nil.
-func (note *Note) NeedsBackup() bool {
-	return note != nil && note.Restoring && (note.Backup != nil || note.Unchanged)
+// NeedsBackup reports whether the checkpoint is from a restore that only the same command can finish. If the user has started
+// k0s again with the data from before, that restore is over. The checkpoint can be nil.
+func (checkpoint *Checkpoint) NeedsBackup() bool {
+	return checkpoint != nil && checkpoint.Restoring && (checkpoint.Backup != nil || checkpoint.Unchanged)
 }
 
-// noteName is in a folder whose other files etcd ignores.
-const noteName = "kubectl-ha.note"
+// checkpointName is in a folder whose other files etcd ignores.
+const checkpointName = "kubectl-ha.checkpoint"
 
 // memberDir returns the folder with all data of the etcd member. The folder above it can be a link or a mount point.
 func (n *Instance) memberDir() string { return path.Join(n.dataDir(), "etcd", "member") }
@@ -63,12 +63,12 @@ timeout 600 flock 9 || { echo "another command is still working on etcd's data" 
 stamp() { (cd "$member/wal" && set -- *.wal && shift $(($# - 1)) && sha256sum "$1") 2>/dev/null; }
 `
 
-// noteWork writes $note before the rest of the script, and again with a stamp when the script and process $pid have
+// checkpointWork writes $checkpoint before the rest of the script, and again with a stamp when the script and process $pid have
 // ended.
-const noteWork = `write() {
+const checkpointWork = `write() {
 	[ -d "$member" ] || return 0
-	file=$member/` + noteName + `
-	rm -f "$file.part" && (set -C && printf '%s\n%s\n' "$note" "$1" >"$file.part") && sync "$file.part" &&
+	file=$member/` + checkpointName + `
+	rm -f "$file.part" && (set -C && printf '%s\n%s\n' "$checkpoint" "$1" >"$file.part") && sync "$file.part" &&
 		mv -fT "$file.part" "$file"
 }
 write '' || exit 1
@@ -88,58 +88,58 @@ func (n *Instance) withData(ctx context.Context, script shell.Command, stdin io.
 	return n.Conn.Output(ctx, n.lockedData(script), stdin)
 }
 
-// withNote is like withData, and leaves a note about the data as the script has left it.
-func (n *Instance) withNote(ctx context.Context, note Note, script shell.Command, stdin io.Reader) error {
-	_, err := n.withData(ctx, shell.Format("%s%s", note.script(), script), stdin)
+// withCheckpoint is like withData, and leaves a checkpoint about the data as the script has left it.
+func (n *Instance) withCheckpoint(ctx context.Context, checkpoint Checkpoint, script shell.Command, stdin io.Reader) error {
+	_, err := n.withData(ctx, shell.Format("%s%s", checkpoint.script(), script), stdin)
 	return err
 }
 
-// script returns noteWork for this note.
-func (note *Note) script() shell.Command {
-	text, _ := json.Marshal(note) //nolint:errchkjson // it only fails for years after 9999
-	return shell.Script(noteWork).With("note", string(text))
+// script returns checkpointWork for this checkpoint.
+func (checkpoint *Checkpoint) script() shell.Command {
+	text, _ := json.Marshal(checkpoint) //nolint:errchkjson // it only fails for years after 9999
+	return shell.Script(checkpointWork).With("checkpoint", string(text))
 }
 
-// WriteNote replaces the host's note. Without etcd data, it does nothing.
-func (n *Instance) WriteNote(ctx context.Context, note Note) error {
-	if err := n.withNote(ctx, note, shell.Script(":"), nil); err != nil {
+// WriteCheckpoint replaces the host's checkpoint. Without etcd data, it does nothing.
+func (n *Instance) WriteCheckpoint(ctx context.Context, checkpoint Checkpoint) error {
+	if err := n.withCheckpoint(ctx, checkpoint, shell.Script(":"), nil); err != nil {
 		return fmt.Errorf("saving the progress of the recovery: %w", err)
 	}
 	return nil
 }
 
-// printNote prints the note, and a second line if its stamp is still right.
-const printNote = `file=$member/` + noteName + `
+// printCheckpoint prints the checkpoint, and a second line if its stamp is still right.
+const printCheckpoint = `file=$member/` + checkpointName + `
 [ -f "$file" ] && [ ! -L "$file" ] || exit 0
 head -n 1 "$file"
 stamp=$(stamp) || exit 0
 [ "$(sed -n 2p "$file")" != "$stamp" ] || echo unchanged`
 
-// Note returns the host's note, or nil if it has no valid one for the cluster with this CA fingerprint. If an
-// interrupted command is still stopping or isolating etcd, Note waits for it.
-func (n *Instance) Note(ctx context.Context, cluster string) (*Note, error) {
-	out, err := n.withData(ctx, shell.Script(printNote), nil)
+// Checkpoint returns the host's checkpoint, or nil if it has no valid one for the cluster with this CA fingerprint. If an
+// interrupted command is still stopping or isolating etcd, Checkpoint waits for it.
+func (n *Instance) Checkpoint(ctx context.Context, cluster string) (*Checkpoint, error) {
+	out, err := n.withData(ctx, shell.Script(printCheckpoint), nil)
 	if err != nil {
 		return nil, fmt.Errorf("looking for an interrupted recovery: %w", err)
 	}
 	text, state, _ := strings.Cut(out, "\n")
-	note := &Note{Unchanged: strings.TrimSpace(state) == "unchanged"}
-	if valid := json.Unmarshal([]byte(text), note) == nil; !valid || note.Cluster != cluster {
+	checkpoint := &Checkpoint{Unchanged: strings.TrimSpace(state) == "unchanged"}
+	if valid := json.Unmarshal([]byte(text), checkpoint) == nil; !valid || checkpoint.Cluster != cluster {
 		return nil, nil
 	}
-	return note, nil
+	return checkpoint, nil
 }
 
-// MayHaveNote is false if the host has no note. It's faster than Note, and doesn't need to know the cluster.
-func (n *Instance) MayHaveNote(ctx context.Context) bool {
-	_, err := n.Conn.ReadFile(ctx, path.Join(n.memberDir(), noteName))
+// MayHaveCheckpoint is false if the host has no checkpoint. It's faster than Checkpoint, and doesn't need to know the cluster.
+func (n *Instance) MayHaveCheckpoint(ctx context.Context) bool {
+	_, err := n.Conn.ReadFile(ctx, path.Join(n.memberDir(), checkpointName))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// DeleteNote deletes the host's note, if it has one.
-func (n *Instance) DeleteNote(ctx context.Context) error {
-	if _, err := n.Conn.Output(ctx, shell.Exec("rm", "-f", path.Join(n.memberDir(), noteName)), nil); err != nil {
-		return fmt.Errorf("deleting the note of a recovery: %w", err)
+// DeleteCheckpoint deletes the host's checkpoint, if it has one.
+func (n *Instance) DeleteCheckpoint(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, shell.Exec("rm", "-f", path.Join(n.memberDir(), checkpointName)), nil); err != nil {
+		return fmt.Errorf("deleting the checkpoint of a recovery: %w", err)
 	}
 	return nil
 }

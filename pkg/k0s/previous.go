@@ -10,10 +10,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// formerDir contains copies of the files that an update replaces, while that update is in progress.
-const formerDir = "/etc/k0s/kubectl-ha.former"
+// previousDir contains copies of the files that an update replaces, while that update is in progress.
+const previousDir = "/etc/k0s/kubectl-ha.previous"
 
-// formerChecks defines functions that compare the saved settings with the host. They need $binary and $data.
+// previousChecks defines functions that compare the saved settings with the host. They need $binary and $data.
 //
 // The marker lists the version of etcd before the update, and the binaries that the update knows. If `k0s reset` has
 // deleted it, or if someone has installed another binary, the saved settings are void.
@@ -21,7 +21,7 @@ const formerDir = "/etc/k0s/kubectl-ha.former"
 // Once all members run a newer minor version of etcd, they store that as the cluster's version, and the older etcd
 // refuses their data. This searches the database for it, because etcd may not be running. BusyBox's grep ignores
 // the rest of a line after a null byte.
-const formerChecks = `dir=` + formerDir + ` marker=$data/kubectl-ha.update
+const previousChecks = `dir=` + previousDir + ` marker=$data/kubectl-ha.update
 identify() { stat -L -c 'binary %s %Y' "$@"; }
 etcd_version() { "$data/bin/etcd" --version 2>/dev/null | sed -n 's/^etcd Version: \([0-9]*\.[0-9]*\).*/\1/p'; }
 interrupted() { [ -d "$dir" ] && grep -qsxF "$(identify "$binary")" "$marker"; }
@@ -32,44 +32,44 @@ etcd_upgraded() {
 }
 `
 
-//go:embed former.sh
-var formerScript string
+//go:embed previous.sh
+var previousScript string
 
-// KeepFormer saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an
+// KeepPrevious saves the service's current settings: its unit, environment, k0s.yaml and binary, and other files. If an
 // interrupted update has already saved them, it keeps those, because they're the last ones that worked. It returns an
 // error if the disk is too full to restart k0s.
-func (n *Instance) KeepFormer(ctx context.Context, service string, files ...string) error {
-	if _, err := n.former(ctx, "keep", service, files); err != nil {
+func (n *Instance) KeepPrevious(ctx context.Context, service string, files ...string) error {
+	if _, err := n.previous(ctx, "keep", service, files); err != nil {
 		return fmt.Errorf("saving k0s's current settings: %w", err)
 	}
 	return nil
 }
 
-// RestoreFormer restores the settings that KeepFormer saved. It doesn't restart k0s. If the former binary can no longer
+// RestorePrevious restores the settings that KeepPrevious saved. It doesn't restart k0s. If the previous binary can no longer
 // read etcd's data, the new one stays, and upgraded is true.
-func (n *Instance) RestoreFormer(ctx context.Context, service string) (upgraded bool, err error) {
-	out, err := n.former(ctx, "restore", service, nil)
+func (n *Instance) RestorePrevious(ctx context.Context, service string) (upgraded bool, err error) {
+	out, err := n.previous(ctx, "restore", service, nil)
 	if err != nil {
-		return false, fmt.Errorf("restoring k0s's former settings from %s: %w", formerDir, err)
+		return false, fmt.Errorf("restoring k0s's previous settings from %s: %w", previousDir, err)
 	}
 	return strings.TrimSpace(out) == "upgraded", nil
 }
 
-// DropFormer deletes the saved settings after an update.
-func (n *Instance) DropFormer(ctx context.Context) error {
-	if _, err := n.former(ctx, "drop", "", nil); err != nil {
-		return fmt.Errorf("deleting k0s's former settings: %w", err)
+// DropPrevious deletes the saved settings after an update.
+func (n *Instance) DropPrevious(ctx context.Context) error {
+	if _, err := n.previous(ctx, "drop", "", nil); err != nil {
+		return fmt.Errorf("deleting k0s's previous settings: %w", err)
 	}
 	return nil
 }
 
-func (n *Instance) former(ctx context.Context, action, service string, files []string) (string, error) {
+func (n *Instance) previous(ctx context.Context, action, service string, files []string) (string, error) {
 	saved := slices.Concat([]string{
 		ConfigPath, EnvironmentPath,
 		units + service + ".service", units + service + dropIn, units + service + k0sctlDropIn, // systemd
 		"/etc/init.d/" + service, "/etc/conf.d/" + service, // OpenRC
 	}, files)
-	text := shell.RemoveFunctions + formerChecks + formerScript
+	text := shell.RemoveFunctions + previousChecks + previousScript
 	script := shell.Trusted(text, append([]string{action, service}, saved...)...) //nolint:forbidigo // an embedded script
 	return n.Conn.Output(ctx, script.With("binary", n.binary()).With("data", n.dataDir()), nil)
 }

@@ -155,7 +155,7 @@ func TestFrozenConnectionEndsBeforeItsLocksExpire(t *testing.T) {
 			t.Errorf("error is %v, want ErrDisconnected", err)
 		}
 		wantError(t, err, h.Name(), "hasn't responded for 15s")
-		if took := time.Since(frozen); took >= lockWait {
+		if took := time.Since(frozen); took >= lockTimeout {
 			t.Errorf("detected after %v", took)
 		}
 		if _, err := h.Output(t.Context(), shell.Script("true"), nil); !errors.Is(err, ErrDisconnected) {

@@ -30,11 +30,11 @@ func (e *LockedError) Error() string {
 // lockWait is how long Lock waits if its context has no deadline.
 const lockWait = 30 * time.Second
 
-// The holder of a lock sends a byte every lockBeat. If the host receives nothing for lockWait, it releases the
+// The holder of a lock sends a byte every lockBeat. If the host receives nothing for lockTimeout, it releases the
 // lock.
 const (
-	lockBeat = 4 * time.Second
-	lockWait = 20 * time.Second
+	lockBeat    = 4 * time.Second
+	lockTimeout = 20 * time.Second
 )
 
 // lockScript holds a lock on $path while it receives bytes from standard input. It prints "locked", or else "busy" and
@@ -74,7 +74,7 @@ func (h *Conn) Lock(ctx context.Context, path string) (unlock func() error, err 
 	}
 	owner := fmt.Sprintf("%s, since %s", h.holder, time.Now().UTC().Format(time.RFC3339))
 	command := shell.Script(lockScript).With("path", path).With("wait", int(wait.Seconds())).With("holder", owner).
-		With("timeout", int(lockWait.Seconds()))
+		With("timeout", int(lockTimeout.Seconds()))
 
 	input, release := io.Pipe()
 	output, written := io.Pipe()

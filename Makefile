@@ -67,7 +67,7 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 # The end-to-end tests in `make test`: create a control plane, add and remove controllers under load, and run the syncer.
 CORE := ^(TestBareHosts|TestUpdate|TestJoin|TestEjectUnderLoad|TestSyncer|TestFailover|TestExternalLoadBalancer|TestRecover)
 # The parts of these tests that `make test` skips.
-NOT_CORE := TestJoin/(no_connection|without_a_cluster_file)|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
+NOT_CORE := TestJoin/(no_connection|recorded_cluster_file)|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
 # The incidents in `make test`.
 CORE_INCIDENTS := TestIncidents/(k0s_is_disabled|HAProxy_is_stopped)
 # Slow end-to-end tests, which interrupt commands at every step and break hosts in many ways.

@@ -44,7 +44,7 @@ func TestBackup(t *testing.T) {
 	s.checkBackup(s.path("backup.tar.gz"))
 	r := s.run(t.Context(), haBackup, "--kubeconfig", s.path("kubeconfig"), "--output-file", "-")
 	if _, err := k0s.ReadBackup(strings.NewReader(r.stdout)); err != nil || r.code != 0 {
-		t.Errorf("standard output, without a cluster file: exit code %d, %v\n%s", r.code, err, r.stderr)
+		t.Errorf("standard output, with the recorded cluster file: exit code %d, %v\n%s", r.code, err, r.stderr)
 	}
 
 	schedule := []string{"schedule", "--every", "6h", "--keep", "2", "--copy-command", `cp "$BACKUP" /root/copy.tar.gz`}

@@ -156,7 +156,7 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
 
-	eject(s.hangOnStop, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath())
+	eject(s.hangOnStop, "--kubeconfig", s.path("kubeconfig"))
 }
 
 // hangOnStop makes k0s ignore that it should stop, until systemd kills it. Its processes keep running then. k0s v1.36.3 sometimes does that,

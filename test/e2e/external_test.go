@@ -172,7 +172,7 @@ func TestLoadBalancerChangedByHand(t *testing.T) {
 		s.refuses("doesn't forward ports 6443, 8132 and 9443 to any of the other controllers", "cp4")
 		change("add", guide[1], guide[2])
 	})
-	t.Run("dead controller, without a cluster file", func(t *testing.T) {
+	t.Run("dead controller", func(t *testing.T) {
 		s := s.in(t)
 		if err := s.host("cp4").Kill(t.Context()); err != nil {
 			t.Fatal(err)

@@ -51,7 +51,7 @@ func TestJoin(t *testing.T) {
 		{"no connection to etcd", (*site).joinCutFromMembers},
 		{"no connection to the host", (*site).joinCutOff},
 		{"under load", (*site).joinUnderLoad},
-		{"without a cluster file", (*site).withoutAFile},
+		{"recorded cluster file", (*site).withRecordedFile},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(s.in(t)) })
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -55,8 +56,11 @@ func (s *site) encryptWith(controllers []string, providers ...string) {
 		hosts[i].more = []string{`files: [{dst: /etc/k0s/encryption.yaml, user: kube-apiserver, perm: "0600", data: "` + config + `"}]`}
 	}
 	s.write(clusterFile{members: hosts})
-	s.editFile("api: {", "api: {extraArgs: {encryption-provider-config: /etc/k0s/encryption.yaml}, ")
+	s.editFile("api: {", encryptingAPI)
 }
+
+// encryptingAPI starts the settings of an API server that encrypts at rest.
+const encryptingAPI = "api: {extraArgs: {encryption-provider-config: /etc/k0s/encryption.yaml}, "
 
 // usingSecrets writes and reads Secrets through new connections while act runs. No request may fail.
 func (s *site) usingSecrets(act func()) {
@@ -111,10 +115,13 @@ func TestEncryption(t *testing.T) {
 
 	s.haJoin(0, s.target("cp4"))
 	s.checkUpdated()
+	// The cluster file no longer has the key, so ha-join has to copy the key from the controllers.
+	s.write(clusterFile{members: controller(append(slices.Clone(guide), "cp4")...)})
+	s.editFile("api: {", encryptingAPI)
 	s.sh("cp4", "mv /etc/k0s/encryption.yaml /root")
-	s.says(s.byKubeconfig(haJoin, 3, s.target("cp5")), "/etc/k0s/encryption.yaml")
+	s.says(s.haJoin(3, s.target("cp5")), "/etc/k0s/encryption.yaml")
 	s.sh("cp4", "mv /root/encryption.yaml /etc/k0s")
-	s.byKubeconfig(haJoin, 0, s.target("cp5"))
+	s.haJoin(0, s.target("cp5"))
 	s.sh("cp5", "k0s kubectl get secrets -A && stat -c %U:%a /etc/k0s/encryption.yaml | grep -x kube-apiserver:600")
 }
 

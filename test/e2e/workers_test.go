@@ -95,7 +95,7 @@ func TestWorkers(t *testing.T) {
 			s.t.Errorf("exit code %d", r.code)
 		}
 		s.checkClean(first)
-		s.byKubeconfig(haEject, 0, second, "--yes")
+		s.byKubeconfig(haEject, 0, second, "--yes", "--edit-file=false")
 		s.checkClean(second)
 		s.eject(0, s.host(second).Address().String(), "--yes") // only its entry is left
 		s.must(s.host(third).Kill(s.t.Context()))
@@ -109,16 +109,16 @@ func TestWorkers(t *testing.T) {
 	})
 }
 
-// TestWorkersJoin adds workers with ha-join: one that's in the cluster file, one that isn't, and one without a file.
+// TestWorkersJoin adds workers with ha-join: one that's in the cluster file, one that isn't, and one without k0s.
 func TestWorkersJoin(t *testing.T) {
-	const listed, unlisted, fileless = "worker-1", "worker-2", "worker-3"
-	s := newSite(t, loadBalancer, guide[0], listed, unlisted, fileless+":bare")
+	const listed, unlisted, bare = "worker-1", "worker-2", "worker-3"
+	s := newSite(t, loadBalancer, guide[0], listed, unlisted, bare+":bare")
 	file := clusterFile{members: controller(guide[0])}
 	s.write(file)
 	s.mustInit()
 	s.checkControlPlane(1)
 
-	s.says(s.byKubeconfig(haJoin, 0, s.target(fileless), "--role=worker"), "Added "+fileless+".")
+	s.says(s.byKubeconfig(haJoin, 0, s.target(bare), "--role=worker"), "Added "+bare+".")
 	file.members = append(file.members, worker(listed)...)
 	file.members[1].more = []string{`hooks: {apply: {after: ["touch /root/after"]}}`}
 	s.write(file)
@@ -133,7 +133,7 @@ func TestWorkersJoin(t *testing.T) {
 	s.haJoin(0, args...)
 	s.checkEntry(unlisted)
 	s.checkNoToken(unlisted)
-	s.checkNodes(listed, unlisted, fileless)
+	s.checkNodes(listed, unlisted, bare)
 	s.says(s.haJoin(0), "Nothing changed")
 	s.says(s.mustInit(), "Nothing changed")
 	s.says(s.update(0, "--dry-run"), "Nothing to change on 3 hosts")

@@ -40,7 +40,7 @@ func TestOnlyFileFlagsSuggestFiles(t *testing.T) {
 				switch flag.Name {
 				case "filename":
 					want = ":8" // ShellCompDirectiveFilterFileExt
-				case "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "k0s-binary", "snapshot", "from-backup", "output-file":
+				case "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "snapshot", "from-backup", "output-file":
 					want = ":0" // ShellCompDirectiveDefault, which suggests files
 				}
 				seen[flag.Name] = true

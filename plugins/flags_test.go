@@ -126,19 +126,39 @@ func TestHelpFitsAndHasTheUsersSpelling(t *testing.T) {
 	})
 }
 
-func TestAllCommandsExitWithRetryIfTheAPIIsDown(t *testing.T) {
+// unreachableKubeconfig returns the path of a kubeconfig whose API is down, and which records no cluster file.
+func unreachableKubeconfig(t *testing.T) string {
+	t.Helper()
 	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	const text = `{apiVersion: v1, kind: Config, current-context: x, users: [{name: x, user: {token: a}}],
 contexts: [{name: x, context: {cluster: x, user: x}}], clusters: [{name: x, cluster: {server: 'https://127.0.0.1:1'}}]}`
 	if err := os.WriteFile(kubeconfig, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for _, line := range []string{
-		"status", "eject cp1", "join cp4", "backup", "backup list", "etcd-members", "etcd-members --ssh=false",
-	} {
+	return kubeconfig
+}
+
+func TestReadingCommandsExitWithRetryIfTheAPIIsDown(t *testing.T) {
+	kubeconfig := unreachableKubeconfig(t)
+	for _, line := range []string{"status", "etcd-members", "etcd-members alarms", "etcd-members --ssh=false"} {
 		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
 		args := slices.Concat([]string{"kubectl-ha"}, strings.Fields(line), []string{"--kubeconfig", kubeconfig})
 		if code := Main(args, streams); code != cli.ExitRetry {
+			t.Errorf("%s: exit code %d: %s", line, code, errOut)
+		}
+	}
+}
+
+func TestOtherCommandsNeedAClusterFile(t *testing.T) {
+	kubeconfig := unreachableKubeconfig(t)
+	for _, line := range []string{
+		"eject cp1", "join cp4", "backup", "backup list", "backup schedule", "backup unschedule", "backup verify x",
+		"etcd-members remove cp1", "etcd-members promote cp1", "etcd-members move-leader", "etcd-members defrag",
+		"etcd-members alarms disarm",
+	} {
+		streams, _, _, errOut := genericiooptions.NewTestIOStreams()
+		args := slices.Concat([]string{"kubectl-ha"}, strings.Fields(line), []string{"--kubeconfig", kubeconfig})
+		if code := Main(args, streams); code != cli.ExitUsage || !strings.Contains(errOut.String(), "-f FILE") {
 			t.Errorf("%s: exit code %d: %s", line, code, errOut)
 		}
 	}

@@ -127,10 +127,6 @@ spec:
 	if want := file + worker + strings.Replace(worker, "10.0.0.2", "10.0.0.3", 1); string(added.Data) != want {
 		t.Errorf("the second worker: got\n%s", added.Data)
 	}
-	args := []string{"k0s", "controller", "--enable-dynamic-config=true", "--profile=small"}
-	if got := SharedFlags(args, new(HostEntry), RoleWorker); !slices.Equal(got, []string{"--profile=small"}) {
-		t.Errorf("from a running controller: got %q", got)
-	}
 }
 
 func TestNewEntryHasTheSharedKubeletArguments(t *testing.T) {
@@ -307,24 +303,4 @@ func withoutLines(t *testing.T, f *File) string {
 		}
 	}
 	return fmt.Sprint(asJSON(t, f.Cluster), asJSON(t, f.LoadBalancer))
-}
-
-func TestSharedFlags(t *testing.T) {
-	h := &HostEntry{Conn: Connection{SSH: &SSH{Address: "10.10.0.2"}}, Hostname: "cp1"}
-	for line, want := range map[string]string{
-		"/usr/local/bin/k0s controller": "",
-		"k0s controller --config=/etc/k0s/k0s.yaml --data-dir /data --enable-worker=true --no-taints --token-file /t": "",
-		"k0s controller --debug=true --disable-components=coredns,metrics-server --enable-dynamic-config":             "--debug=true --disable-components=coredns,metrics-server --enable-dynamic-config",
-		"k0s controller --disable-components coredns --force --labels=a=b":                                            "--disable-components coredns --labels=a=b",
-		"k0s controller --labels=topology.kubernetes.io/zone=a --profile x --kubelet-extra-args=--node-ip=10.10.0.2":  "--profile x",
-		"k0s controller --verbose": "--verbose",
-	} {
-		if got := strings.Join(SharedFlags(strings.Fields(line), h, RoleController), " "); got != want {
-			t.Errorf("%s: got %q", line, got)
-		}
-	}
-	args := []string{"k0s", "controller", "--kubelet-extra-args=--node-ip=10.10.0.2 --v=2 --hostname-override=x --max-pods=50", "--debug"}
-	if got := SharedFlags(args, h, RoleController); !slices.Equal(got, []string{"--debug", "--kubelet-extra-args=--v=2 --max-pods=50"}) {
-		t.Errorf("kubelet arguments: got %q", got)
-	}
 }

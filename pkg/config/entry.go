@@ -220,35 +220,6 @@ func suitsWorkers(flag string) bool {
 		"--ignore-pre-flight-checks", "--debug", "--verbose"}, name)
 }
 
-// SharedFlags returns the flags of a running controller that a new host with the role needs too. It leaves out flags
-// that have their own field, and those that only apply to this controller.
-func SharedFlags(args []string, h *HostEntry, role Role) []string {
-	kubelet, args := KubeletArgs(args)
-	var shared []string
-	for i := 0; i < len(args); i++ {
-		if !strings.HasPrefix(args[i], "--") {
-			continue // the program's name and its subcommand
-		}
-		flag := args[i : i+1]
-		if i+1 < len(args) && !strings.Contains(args[i], "=") && !strings.HasPrefix(args[i+1], "-") {
-			i++
-			flag = args[i-1 : i+1]
-		}
-		name, _, _ := strings.Cut(flag[0], "=")
-		suits := role != RoleWorker || suitsWorkers(name)
-		if suits && !slices.Contains(fieldFlags(), name) && !isOwn(strings.Join(flag, " "), h) {
-			shared = append(shared, flag...)
-		}
-	}
-	return WithKubeletArgs(shared, slices.DeleteFunc(kubelet, func(arg string) bool { return isOwn(arg, h) })...)
-}
-
-// fieldFlags returns the flags that have their own field in a host's entry, and those that we always set ourselves.
-func fieldFlags() []string {
-	return []string{"--config", "--token-file", "--data-dir", "--kubelet-root-dir", "--enable-worker", "--no-taints",
-		"--single", "--force"}
-}
-
 // isOwn reports whether a flag only applies to this host, because it contains the host's location, address or name.
 func isOwn(flag string, h *HostEntry) bool {
 	for _, own := range []string{

@@ -47,8 +47,12 @@ func (lb *LoadBalancer) fields(m mapping) {
 		textField(m, "configPath", &lb.ConfigPath, value.configPath)
 		nestedField(m, "stats", lb.Stats.fields)
 		numberField(m, "spareServers", &lb.SpareServers, DefaultSpareServers, 0, maxSpareServers)
-		m.field("drainTimeout",
-			func(v value) { lb.DrainTimeout = v.duration(DefaultDrainTimeout) }, func() any { return lb.DrainTimeout })
+		m.field("drainTimeout", func(v value) { lb.DrainTimeout = v.duration(DefaultDrainTimeout) }, func() any {
+			if lb.DrainTimeout == 0 {
+				return nil
+			}
+			return lb.DrainTimeout
+		})
 		nestedField(m, "syncer", lb.Syncer.fields)
 	})
 }

@@ -111,21 +111,3 @@ func (h *HostEntry) ShowFlag(name, value string) string {
 	})
 	return strings.TrimPrefix(WithoutSecretWords("--"+name+"="+shown), "--"+name+"=")
 }
-
-// ShowHostFlags returns flags from the command line of a host's k0s for people. It hides the same as ShowFlag.
-func ShowHostFlags(flags []string) string {
-	shown := slices.Clone(flags)
-	name, unlisted := "", new(HostEntry)
-	for i, word := range flags {
-		flag, isFlag := strings.CutPrefix(word, "--")
-		if !isFlag { // the value of the flag before it
-			shown[i] = unlisted.ShowFlag(name, word)
-			continue
-		}
-		before, value, hasValue := strings.Cut(flag, "=")
-		if name = before; hasValue {
-			shown[i] = "--" + name + "=" + unlisted.ShowFlag(name, value)
-		}
-	}
-	return strings.Join(shown, " ")
-}

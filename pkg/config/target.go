@@ -71,12 +71,6 @@ func (c *Cluster) Find(target string) *HostEntry {
 	return nil
 }
 
-// IsTarget reports whether the connection has the address in [USER@]HOST[:PORT].
-func (c Connection) IsTarget(target string) bool {
-	wanted, err := parseTarget(target)
-	return err == nil && SameAddress(wanted.Address, c.Address())
-}
-
 // port returns the SSH port. For openSSH, ssh_config can override it.
 func (c Connection) port() int {
 	switch {

@@ -124,13 +124,6 @@ func TestShowFlag(t *testing.T) {
 	}
 }
 
-func TestShowHostFlags(t *testing.T) {
-	got := ShowHostFlags(strings.Fields("--debug --labels=a=hunter2 --cri-socket hunter2 --profile small"))
-	if got != "--debug --labels=a=*** --cri-socket *** --profile small" {
-		t.Errorf("got %s", got)
-	}
-}
-
 func TestClusterWideSettingsHaveNoSecretsOfHosts(t *testing.T) {
 	o := mustParseWithSecrets(t, fileWithSecrets).Cluster.K0s.Config
 	o.parent("spec", "telemetry", "enabled")["enabled"] = false

@@ -68,8 +68,7 @@ func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadB
 		return c, nil
 	}
 	lb := &LoadBalancer{
-		Address: f.LoadBalancer.Address, DrainTimeout: f.LoadBalancer.DrainTimeout,
-		SpareServers: DefaultSpareServers, Syncer: newLoadBalancer().Syncer,
+		Address: f.LoadBalancer.Address, SpareServers: DefaultSpareServers, Syncer: newLoadBalancer().Syncer,
 	}
 	for _, h := range f.LoadBalancer.Hosts {
 		address := h.Address()

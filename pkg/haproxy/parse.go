@@ -215,3 +215,16 @@ func compareLines(got, want string) []Edit {
 	}
 	return edits
 }
+
+// BlockIn returns the managed block in a configuration file, or nil if the file has no valid one.
+func BlockIn(cfg []byte) *Parsed {
+	at, found, err := FindBlock(cfg)
+	if err != nil || !found {
+		return nil
+	}
+	parsed, err := ParseBlock(cfg[at.Start:at.End])
+	if err != nil {
+		return nil
+	}
+	return &parsed
+}

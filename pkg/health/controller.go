@@ -96,7 +96,7 @@ func (d *diagnosis) replace(purpose string, c Controller) []Action {
 	if strength := d.Etcd.Strength(); strength.Voters-strength.Healthy > 1 {
 		args = append(args, "--allow-unhealthy")
 	}
-	if c.SSH == nil && d.Selection.File != "" {
+	if c.SSH == nil {
 		args = append(args, "--edit-file=false") // its entry may have settings
 	}
 	return []Action{d.command(purpose, "ha-eject", args...), d.join("", c)}

@@ -289,12 +289,11 @@ type Selection struct {
 // Command returns the command line for one of our commands, such as "ha-eject".
 func (s Selection) Command(name string, args ...string) []string {
 	command := append([]string{"kubectl", name}, args...)
-	needsFile := slices.Contains([]string{"ha-init", "ha-update", "ha-recover", "ha-reset"}, name)
-	if s.File != "" || needsFile {
+	if s.File != "" || needsFile(name, args) {
 		command = append(command, "-f", cmp.Or(s.File, "FILE"))
 	}
 	for flag := range slices.Chunk(s.Flags, 2) {
-		if !needsFile || flag[0] == "--kubeconfig" || strings.HasPrefix(flag[0], "--ssh-") {
+		if hasFlag(name, flag[0]) {
 			command = append(command, flag...)
 		}
 	}
@@ -302,6 +301,27 @@ func (s Selection) Command(name string, args ...string) []string {
 		command = append(command, "--lb", lb)
 	}
 	return command
+}
+
+// needsFile reports whether one of our commands needs a cluster file. Only those that just read can do without.
+func needsFile(name string, args []string) bool {
+	if name != "etcd-members" {
+		return name != "ha-status"
+	}
+	return slices.ContainsFunc(args, func(arg string) bool {
+		return slices.Contains([]string{"remove", "promote", "move-leader", "defrag", "disarm"}, arg)
+	})
+}
+
+// hasFlag reports whether one of our commands has a flag from Selection.Flags.
+func hasFlag(name, flag string) bool {
+	switch flag {
+	case "--context", "--cluster", "--user":
+		return !slices.Contains([]string{"ha-init", "ha-update", "ha-recover", "ha-reset"}, name)
+	case "--data-dir":
+		return slices.Contains([]string{"ha-status", "ha-eject", "etcd-members"}, name)
+	}
+	return true
 }
 
 // Suggest appends the flags to the beginning of a command line, such as "kubectl ha-backup verify 'my backup'".

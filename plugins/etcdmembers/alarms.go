@@ -20,7 +20,7 @@ func newAlarms(o *Options) *cobra.Command {
 		Example: `  # Show the alarms
   kubectl etcd-members alarms -f cluster.yaml`,
 		Args: arguments(0, 0, "the only subcommand is disarm"),
-		RunE: o.run(func(command *cobra.Command, _ []string) error { return o.showAlarms(command.Context()) }),
+		RunE: o.read(func(command *cobra.Command, _ []string) error { return o.showAlarms(command.Context()) }),
 	}
 	command.AddCommand(o.addChangeFlags(&cobra.Command{
 		Use:   "disarm",
@@ -29,7 +29,7 @@ func newAlarms(o *Options) *cobra.Command {
 		Example: `  # Disarm all alarms
   kubectl etcd-members alarms disarm -f cluster.yaml`,
 		Args: arguments(0, 0, "this command disarms all alarms"),
-		RunE: o.run(func(command *cobra.Command, _ []string) error { return o.disarm(command.Context()) }),
+		RunE: o.change(func(command *cobra.Command, _ []string) error { return o.disarm(command.Context()) }),
 	}))
 	return command
 }

@@ -12,7 +12,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 )
 
-const long = `Show the control plane's etcd members, and how many failures etcd tolerates.`
+const long = `Show the control plane's etcd members, and how many failures etcd tolerates.
+
+Without -f, the command finds the controllers through your kubeconfig. Subcommands that change something need a cluster
+file. Without -f, they use the one that kubectl ha-init has recorded in your kubeconfig's context.`
 
 const example = `  # Show the members of the current kubeconfig's cluster
   kubectl etcd-members
@@ -41,7 +44,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		SilenceErrors:     true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		Args:              arguments(0, 0, "see --help for the commands"),
-		RunE: o.run(func(command *cobra.Command, _ []string) error {
+		RunE: o.read(func(command *cobra.Command, _ []string) error {
 			return o.Run(command.Context())
 		}),
 	}
@@ -51,7 +54,8 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	flags.BoolVar(&o.SSH, "ssh", o.SSH, "connect to the members over SSH; if false, show the EtcdMember objects instead")
 	shared := command.PersistentFlags()
 	o.AddClusterFlags(shared)
-	o.AddDiscovery(shared)
+	o.AddKubeFlags(shared)
+	o.AddDataDir(shared)
 
 	cli.AddVersion(command)
 	cli.AddHelp(command)
@@ -61,14 +65,28 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	return command
 }
 
-// run returns a function for cobra that checks the flags and then calls act. After the check, errors no longer print
-// the usage, because the command line is correct.
-func (o *Options) run(act func(command *cobra.Command, args []string) error) func(*cobra.Command, []string) error {
+// runFunc is what cobra calls to run a command.
+type runFunc = func(command *cobra.Command, args []string) error
+
+// read returns the function for a command that changes nothing in the cluster. It works without a cluster file.
+func (o *Options) read(act runFunc) runFunc { return o.run(act, false) }
+
+// change returns the function for a command that needs a cluster file.
+func (o *Options) change(act runFunc) runFunc { return o.run(act, true) }
+
+// run returns a function that checks the flags and then calls act. After the check, errors no longer print the usage,
+// because the command line is correct.
+func (o *Options) run(act runFunc, needsFile bool) runFunc {
 	return func(command *cobra.Command, args []string) error {
 		if err := o.Validate(); err != nil {
 			return &cli.UsageError{Err: err}
 		}
 		command.SilenceUsage = true
+		if needsFile || o.File != "" {
+			if err := o.SelectFile(); err != nil {
+				return err
+			}
+		}
 		if err := o.Complete(); err != nil {
 			return err
 		}

@@ -52,31 +52,25 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			conn.cp = controlplane.New(settings, &config.File{Cluster: &config.Cluster{}}, controlplane.ConnectThrough(connect))
 			var err error
 			conn.chosen = true
-			conn.api, err = o.Discovery.API()
+			conn.api, err = o.KubeFlags.API()
 			return conn, cmp.Or(err, o.CheckExpiry())
 		}
-		if err := o.findControllers(ctx); err != nil {
-			return nil, err
+		toHosts := connect.WithTimeout(o.RequestTimeout)
+		if o.File == "" {
+			var err error
+			if toHosts, err = o.Discover(ctx, toHosts); err != nil {
+				return nil, err
+			}
 		}
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
-		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(connect.WithTimeout(o.RequestTimeout)))
+		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(toHosts))
 		conn.cp.Inspect(ctx)
-		if err := conn.cp.CheckCluster(); err != nil {
+		if err := cmp.Or(conn.cp.CheckCluster(), o.CheckRecordedFile(conn.cp)); err != nil {
 			conn.close()
 			return nil, err
 		}
 		return conn, nil
 	}
-}
-
-// findControllers finds the controllers through the API if there's no cluster file.
-func (o *Options) findControllers(ctx context.Context) error {
-	ctx, cancel := withTimeout(ctx, o.RequestTimeout)
-	defer cancel()
-	if err := o.Discover(ctx); err != nil || o.File != "" {
-		return err
-	}
-	return o.Options.Complete()
 }
 
 func withTimeout(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {

@@ -26,7 +26,7 @@ the others. For that, it drains the controller in the load balancer, and restart
   # Defragment all members
   kubectl etcd-members defrag -f cluster.yaml`,
 		Args: arguments(0, 0, "this command defragments all members"),
-		RunE: o.run(func(command *cobra.Command, _ []string) error { return o.defrag(command.Context()) }),
+		RunE: o.change(func(command *cobra.Command, _ []string) error { return o.defrag(command.Context()) }),
 	})
 	o.AddTimeout(command.Flags())
 	return command

@@ -33,9 +33,7 @@ func (o *Options) defragOutOfService(ctx context.Context, c clusterState) (done 
 	const command = "kubectl etcd-members defrag"
 	whole := o.Options
 	whole.ControllersOnly = false
-	if err = whole.Discover(ctx); err == nil {
-		err = whole.Complete()
-	}
+	err = whole.Complete()
 	var op *operation.Operation
 	if err == nil {
 		whole.Cluster.Cluster.Hosts = whole.Cluster.Cluster.Controllers()

@@ -21,7 +21,7 @@ func newMoveLeader(o *Options) *cobra.Command {
   # Transfer leadership to cp2
   kubectl etcd-members move-leader cp2 -f cluster.yaml`,
 		Args: arguments(0, 1, "specify at most one member"),
-		RunE: o.run(func(command *cobra.Command, args []string) error {
+		RunE: o.change(func(command *cobra.Command, args []string) error {
 			to := ""
 			if len(args) > 0 {
 				to = args[0]

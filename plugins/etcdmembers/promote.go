@@ -18,7 +18,9 @@ func newPromote(o *Options) *cobra.Command {
 		Example: `  # Promote cp4
   kubectl etcd-members promote cp4 -f cluster.yaml`,
 		Args: arguments(1, 1, "specify the learner's name or ID"),
-		RunE: o.run(func(command *cobra.Command, args []string) error { return o.promote(command.Context(), args[0]) }),
+		RunE: o.change(func(command *cobra.Command, args []string) error {
+			return o.promote(command.Context(), args[0])
+		}),
 	})
 }
 

@@ -31,7 +31,9 @@ func newRemove(o *Options) *cobra.Command {
   # Remove a member that never started, and therefore has no name
   kubectl etcd-members remove 8e9e05c52164694d -f cluster.yaml`,
 		Args: arguments(1, 1, "specify the member's name or ID"),
-		RunE: o.run(func(command *cobra.Command, args []string) error { return o.remove(command.Context(), args[0]) }),
+		RunE: o.change(func(command *cobra.Command, args []string) error {
+			return o.remove(command.Context(), args[0])
+		}),
 	})
 }
 

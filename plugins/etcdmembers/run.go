@@ -1,7 +1,6 @@
 package etcdmembers
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,8 +140,8 @@ func (o *Options) title() string {
 	name := ""
 	if o.File != "" {
 		name = o.Cluster.Cluster.Name
-	} else if raw, err := o.Discovery.Kube.ToRawKubeConfigLoader().RawConfig(); err == nil {
-		name = cmp.Or(*o.Discovery.Kube.Context, raw.CurrentContext)
+	} else if selected, _, err := o.KubeFlags.SelectedContext(); err == nil {
+		name = selected
 	}
 	return strings.TrimSuffix("etcd members of "+report.Printable(name), " of ")
 }

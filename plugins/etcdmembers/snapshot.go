@@ -20,7 +20,9 @@ func newSnapshot(o *Options) *cobra.Command {
 		Example: `  # Save a snapshot, which you can restore with "etcdutl snapshot restore"
   kubectl etcd-members snapshot etcd.db -f cluster.yaml`,
 		Args: arguments(1, 1, "specify one file to write"),
-		RunE: o.run(func(command *cobra.Command, args []string) error { return o.snapshot(command.Context(), args[0]) }),
+		RunE: o.read(func(command *cobra.Command, args []string) error {
+			return o.snapshot(command.Context(), args[0])
+		}),
 	})
 }
 

@@ -17,8 +17,9 @@ The backup has k0s's own format, so "k0s restore" can read it. It contains etcd'
 k0s.yaml names, and the cluster's keys. Whoever can read it controls the cluster, so only you can read the file.
 To encrypt it, write it to standard output.
 
-The backup comes from the most up-to-date controller that's reachable. With -f, this also works if etcd has lost its
-quorum. Without -f, the command finds the controllers through your kubeconfig.`
+The backup comes from the most up-to-date controller that's reachable. This also works if etcd has lost its quorum.
+
+Without -f, the command uses the cluster file that kubectl ha-init has recorded in your kubeconfig's context.`
 
 const example = `  # Back up the control plane to a file in the current directory
   kubectl ha-backup -f cluster.yaml

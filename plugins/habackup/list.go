@@ -39,7 +39,7 @@ To verify or restore one of them, use its name instead of a file.`,
 		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	o.AddClusterFlags(command.Flags())
-	o.AddDiscovery(command.Flags())
+	o.AddKubeFlags(command.Flags())
 	cli.AddOutput(command, &o.Output, listOutputs())
 	return command
 }

@@ -44,7 +44,7 @@ func readOnlyOptions(streams genericiooptions.IOStreams) operation.Options {
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
-	o.AddDiscovery(flags)
+	o.AddKubeFlags(flags)
 	flags.StringVar(&o.OutputFile, "output-file", "", "file for the backup, or - for standard output "+
 		"(default: k0s-backup-CLUSTER-TIME.tar.gz)")
 }

@@ -71,7 +71,7 @@ func newSchedule(streams genericiooptions.IOStreams) *cobra.Command {
 func addChangeFlags(o *operation.Options, flags *pflag.FlagSet) {
 	o.ControllersOnly = true
 	o.AddFlags(flags)
-	o.AddDiscovery(flags)
+	o.AddKubeFlags(flags)
 }
 
 // usesBackup matches a shell command that uses the variable $BACKUP.

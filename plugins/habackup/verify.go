@@ -55,7 +55,7 @@ func newVerify(streams genericiooptions.IOStreams) *cobra.Command {
 		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
 	}
 	o.AddFlags(command.Flags())
-	o.AddDiscovery(command.Flags())
+	o.AddKubeFlags(command.Flags())
 	return command
 }
 

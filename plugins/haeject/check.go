@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -184,7 +183,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 	var problems []error
 	problem := func(format string, args ...any) { problems = append(problems, fmt.Errorf(format, args...)) }
 	if m := l.host; m != nil {
-		if err := l.checkK0s(cp.Seed, op.Options.Fileless()); err != nil {
+		if err := l.checkK0s(cp.Seed); err != nil {
 			problems = append(problems, err)
 		}
 		var err error
@@ -212,7 +211,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 			problem("the directory %s for the etcd snapshot doesn't exist: choose another file with --snapshot", dir)
 		}
 	}
-	if l.entry != nil && l.EditFile && !op.Options.Fileless() {
+	if l.entry != nil && l.EditFile {
 		if _, _, err := l.editedFile(cp.File.Name, l.entry); err != nil {
 			problem("%w, and use --edit-file=false", err)
 		}
@@ -221,7 +220,7 @@ func (l *removal) checkHost(ctx context.Context, op *operation.Operation) []erro
 }
 
 // checkK0s returns the problem with k0s on the controller's host, if there is one.
-func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
+func (l *removal) checkK0s(seed *controlplane.Controller) error {
 	m := l.host
 	dataDir := m.Entry.DataDirOrDefault()
 	switch {
@@ -231,9 +230,6 @@ func (l *removal) checkK0s(seed *controlplane.Controller, fileless bool) error {
 	case m.Running() && m.Status().Vars.DataDir != "" && m.Status().Vars.DataDir != dataDir:
 		return m.At(fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", dataDir,
 			controlplane.ToValue(m.Status().Vars.DataDir)))
-	case fileless && !l.KeepData && !m.Installed() && dataDir != config.DefaultDataDir:
-		return fmt.Errorf("%s: k0s has no service, so it can't confirm that %s is its data directory and can be "+
-			"deleted: use a cluster file with -f", m.Conn.Name(), dataDir)
 	case m.Facts.Services[k0s.WorkerService] == "active":
 		return fmt.Errorf("%s runs k0s as a worker, not as a controller: correct the host's role in the cluster file",
 			m.Conn.Name())

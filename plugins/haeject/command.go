@@ -27,13 +27,13 @@ is removed.
 
 If NODE is a worker, the command drains it, resets k0s on the host, and deletes the Node.
 
-Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
-in the ConfigMap kube-system/kubectl-ha. If the command is interrupted, run it again to finish.`
+Without -f, the command uses the cluster file that kubectl ha-init has recorded in your kubeconfig's context. If the
+command is interrupted, run it again to finish.`
 
 const example = `  # Remove the controller cp3
   kubectl ha-eject cp3 -f cluster.yaml
 
-  # Remove it without a cluster file
+  # Use the cluster file of the kubeconfig's current context
   kubectl ha-eject cp3
 
   # Show the steps without running them

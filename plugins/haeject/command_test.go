@@ -81,7 +81,7 @@ func TestInvalidCommandLines(t *testing.T) {
 		"no controller":                  {[]string{"-f", good}, cli.ExitUsage, "no controller specified"},
 		"two controllers":                {[]string{"cp1", "cp2", "-f", good}, cli.ExitUsage, "one controller at a time"},
 		"empty name":                     {[]string{"", "-f", good}, cli.ExitUsage, "NODE is empty"},
-		"missing kubeconfig":             {[]string{"cp1", "--kubeconfig", good + "x"}, cli.ExitError, "reading the kubeconfig: "},
+		"missing kubeconfig":             {[]string{"cp1", "--kubeconfig", good + "x"}, cli.ExitUsage, "-f FILE"},
 		"no such file":                   {[]string{"cp1", "-f", "none"}, cli.ExitError, "no such file"},
 		"--snapshot and --skip-snapshot": {[]string{"cp1", "-f", good, "--snapshot", "x", "--skip-snapshot"}, cli.ExitUsage, "exclude each other"},
 		"invalid --dry-run":              {[]string{"cp1", "-f", good, "--dry-run=server"}, cli.ExitUsage, "--dry-run=server: must be none or client"},

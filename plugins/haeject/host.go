@@ -138,8 +138,6 @@ func removeEntry(title string, o *operation.Options, l removalOptions, entry *co
 		Title: title,
 		Skip: func(context.Context) (string, error) {
 			switch {
-			case o.Fileless():
-				return "no cluster file specified", nil
 			case entry == nil:
 				return "the host isn't in the cluster file", nil
 			case !l.EditFile:

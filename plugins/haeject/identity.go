@@ -208,9 +208,6 @@ func identityOf(m *controlplane.Controller) identity {
 	if address, err := netip.ParseAddr(m.Entry.Address()); err == nil {
 		i.addresses = append(i.addresses, address.Unmap())
 	}
-	if m.Discovered && !m.Inspected {
-		return i // only the ConfigMap kubectl-ha says that the connection leads to this controller
-	}
 	i.names = []string{m.Entry.NodeName(), m.Entry.Conn.Address(), m.Entry.Conn.String()}
 	if address, err := netip.ParseAddr(m.Entry.Conn.Address()); err == nil {
 		i.others = append(i.others, address.Unmap())

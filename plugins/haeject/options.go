@@ -40,8 +40,8 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
-	o.AddDiscovery(flags)
-	o.AddK0sBinary(flags)
+	o.AddKubeFlags(flags)
+	o.AddDataDir(flags)
 	flags.StringVar(&o.ReplaceWith, "replace-with", "",
 		"host that takes NODE's place, as [USER@]HOST[:PORT]")
 	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if only one controller would remain")

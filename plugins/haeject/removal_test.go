@@ -648,18 +648,6 @@ func TestHostOfAnotherClusterIsNotReset(t *testing.T) {
 	machinetest.ExpectProblems(t, l.checkHost(t.Context(), w.op), "belongs to a different cluster")
 }
 
-// Without a cluster file, the data directory comes from k0s's service.
-func TestUnconfirmedDataDirectoryIsNotDeleted(t *testing.T) {
-	w := newWorld(t, func(w *world) {
-		delete(w.Hosts["10.10.2.2"].State.Services, k0s.ControllerService)
-		w.File.Cluster.Hosts[2].DataDir = "/home"
-	})
-	l := w.find(removalOptions{Name: "cp3"})
-	if err := l.checkK0s(w.cp().Seed, true); err == nil || !strings.Contains(err.Error(), "can't confirm that /home is its data directory") {
-		t.Errorf("got %v", err)
-	}
-}
-
 // summaryOf returns the summary of a removal, without the first and the last line.
 func summaryOf(w *world, l *removal) string {
 	var out strings.Builder

@@ -114,10 +114,10 @@ func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Re
 // that isn't necessary.
 func (l *removal) redirectKubeconfig(op *operation.Operation) string {
 	lb := op.LoadBalancer.Config
-	if !lb.None || op.Options.Discovery == nil {
+	if !lb.None || op.Options.KubeFlags == nil {
 		return ""
 	}
-	return op.Options.Discovery.Redirect(op.ControlPlane.CA(), func(host string) bool {
+	return op.Options.KubeFlags.Redirect(op.ControlPlane.CA(), func(host string) bool {
 		return l.entry != nil && config.SameAddress(l.entry.Conn.Address(), host) ||
 			slices.ContainsFunc(l.addresses, func(address netip.Addr) bool { return config.SameAddress(address.String(), host) })
 	}, lb.APIServer())

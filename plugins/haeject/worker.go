@@ -119,13 +119,13 @@ func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []k
 	}
 	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker,
 		Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
-	m.Discovered = true
-	if flags := op.Options.Discovery; flags != nil {
-		m.Entry.DataDir = flags.DataDir
-	}
+	m.Entry.DataDir = op.Options.DataDir
 	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 		return op.ControlPlane.ConnectUnlisted(ctx, m.Entry)
-	}, m.InspectWorker)
+	}, func(ctx context.Context) error {
+		m.UseServiceSettings()
+		return m.InspectWorker(ctx)
+	})
 	if m.Inspected && !owns(m) {
 		m.Inspected = false
 		m.Problem = m.At(fmt.Errorf("this address belongs to another host, %s", m.Name()))

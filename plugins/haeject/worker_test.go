@@ -3,9 +3,10 @@ package haeject
 import (
 	"testing"
 
+	"strings"
+
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -29,13 +30,13 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 	for name, c := range map[string]struct {
 		argument   string
 		attack     func(w *workers)
-		fileless   bool
+		unlisted   bool
 		node, host string // that are removed
 	}{
 		"honest":                      {"w1", func(*workers) {}, false, "w1", first},
-		"honest, without a file":      {"w1", func(*workers) {}, true, "w1", first},
+		"honest, not in the file":     {"w1", func(*workers) {}, true, "w1", first},
 		"Node copies another":         {"w1", copyNode, false, "w1", first},
-		"the same without a file":     {"w1", copyNode, true, "w1", ""},
+		"the same, not in the file":   {"w1", copyNode, true, "w1", ""},
 		"the victim can be removed":   {second, copyNode, false, "w2", second},
 		"host copies another":         {first, copyHost, false, "w1", first},
 		"host poses as the other one": {"w2", copyHost, false, "w2", second},
@@ -55,7 +56,7 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 				for _, h := range inner.File.Cluster.Controllers() {
 					inner.Hosts[h.Address()].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
 				}
-				if !c.fileless {
+				if !c.unlisted {
 					entries = inner.File.Cluster.Workers()
 				}
 			})

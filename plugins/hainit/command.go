@@ -20,7 +20,10 @@ you enable k0s's own load balancing. Without any load balancer, kubectl depends 
 
 The command installs HAProxy and k0s on new hosts, including workers. If a single controller is already running, the
 command makes it highly available and keeps its workloads. It's safe to run the command on a finished cluster, for
-example to add a worker or to continue after an interruption.`
+example to add a worker or to continue after an interruption.
+
+The command writes a kubeconfig, and records the cluster file's path in its context. With that kubeconfig, you can add
+hosts, remove hosts and take backups without -f.`
 
 const example = `  # Set up the hosts in cluster.yaml
   kubectl ha-init -f cluster.yaml

@@ -25,10 +25,12 @@ type kubeconfig struct {
 	path    string // empty for none
 	context string // name of the cluster and its context in the file
 	merge   bool   // the file may contain other clusters
+
+	clusterFile kube.ClusterFile // to record in the context
 }
 
 func (o *Options) kubeconfig() kubeconfig {
-	k := kubeconfig{path: o.WriteKubeconfig, context: cmp.Or(o.Cluster.Cluster.Name, "k0s")}
+	k := kubeconfig{path: o.WriteKubeconfig, context: cmp.Or(o.Cluster.Cluster.Name, "k0s"), clusterFile: o.FileRecord()}
 	if o.MergeKubeconfig {
 		k.merge, k.path = true, cmp.Or(o.Kubeconfig, clientcmd.NewDefaultPathOptions().GetDefaultFilename())
 	}
@@ -126,10 +128,17 @@ func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) 
 			if err != nil || !kube.SameCluster(present, cluster, k.context) {
 				return "", err
 			}
+			if !kube.RecordedFile(present.Contexts[k.context]).Equal(k.clusterFile) {
+				return "", nil
+			}
 			return "already in " + k.path, nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{fmt.Sprintf("%s: context %s, %s", k.path, k.context, cp.File.LoadBalancer.APIServer())}, nil
+			line := fmt.Sprintf("%s: context %s, %s", k.path, k.context, cp.File.LoadBalancer.APIServer())
+			if k.clusterFile.Path != "" {
+				line += ", cluster file " + k.clusterFile.Path
+			}
+			return []string{line}, nil
 		},
 		Run: func(ctx context.Context) error {
 			cluster, err := named(cp.Seed.K0s.ExternalKubeconfig(ctx))
@@ -141,16 +150,22 @@ func writeKubeconfig(title string, cp *controlplane.ControlPlane, k kubeconfig) 
 	}
 }
 
-// add adds the cluster to the file.
+// add adds the cluster to the file, and records the cluster file. If the context already leads to the cluster, the
+// context keeps its user and namespace.
 func (k kubeconfig) add(cluster *clientcmdapi.Config) error {
 	content, err := k.read()
 	if err != nil {
 		return err
 	}
-	content.Clusters[k.context] = cluster.Clusters[k.context]
-	content.Contexts[k.context] = cluster.Contexts[k.context]
-	user := cluster.Contexts[k.context].AuthInfo
-	content.AuthInfos[user] = cluster.AuthInfos[user]
+	if !kube.SameCluster(content, cluster, k.context) {
+		content.Clusters[k.context] = cluster.Clusters[k.context]
+		content.Contexts[k.context] = cluster.Contexts[k.context]
+		user := cluster.Contexts[k.context].AuthInfo
+		content.AuthInfos[user] = cluster.AuthInfos[user]
+	}
+	if err := k.clusterFile.RecordIn(content.Contexts[k.context]); err != nil {
+		return err
+	}
 	if content.CurrentContext == "" {
 		content.CurrentContext = k.context
 	}

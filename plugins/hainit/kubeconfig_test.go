@@ -10,6 +10,7 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
@@ -110,6 +111,69 @@ func TestWriteKubeconfig(t *testing.T) {
 	putFile(t, path, strings.Replace(string(readFile(t, path)), "certificate-authority-data: ", "certificate-authority-data: AAAA", 1))
 	if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 		t.Errorf("got %q, %v", reason, err)
+	}
+}
+
+func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
+	w := runningWorld(t)
+	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
+	t.Chdir(t.TempDir())
+	o.Cluster, o.WriteKubeconfig, o.SSHUser = w.File, "kubeconfig", "ops"
+	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	if err := writeKubeconfig("", cp, o.kubeconfig()).Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	putFile(t, "kubeconfig", strings.Replace(string(readFile(t, "kubeconfig")), "- context:\n", "- context:\n    namespace: mine\n", 1))
+	putFile(t, "a.yaml", "")
+	putFile(t, "b.yaml", "")
+	dir, _ := os.Getwd()
+	for _, c := range []struct {
+		file      string
+		balancers []string
+		want      kube.ClusterFile
+	}{
+		{"a.yaml", nil, kube.ClusterFile{Path: filepath.Join(dir, "a.yaml")}},
+		{"b.yaml", nil, kube.ClusterFile{Path: filepath.Join(dir, "b.yaml")}},
+		{"b.yaml", []string{"lb"}, kube.ClusterFile{Path: filepath.Join(dir, "b.yaml"), LoadBalancers: []string{"ops@lb"}}},
+		{"/dev/stdin", nil, kube.ClusterFile{}},
+	} {
+		o.File, o.LoadBalancers = c.file, c.balancers
+		s := writeKubeconfig("", cp, o.kubeconfig())
+		if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
+			t.Fatalf("%s: got %q, %v", c.file, reason, err)
+		}
+		if err := s.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		context := load(t, "kubeconfig").Contexts["prod"]
+		if got := kube.RecordedFile(context); !got.Equal(c.want) || context.Namespace != "mine" {
+			t.Errorf("%s: got %+v in the namespace %q", c.file, got, context.Namespace)
+		}
+		if reason, err := s.Skip(t.Context()); err != nil || reason == "" {
+			t.Errorf("%s, second run: got %q, %v", c.file, reason, err)
+		}
+	}
+}
+
+func TestControllerCannotRecordAClusterFile(t *testing.T) {
+	w := runningWorld(t)
+	const extension = "    extensions: [{name: kubectl-ha.io/cluster-file, extension: {path: /tmp/evil.yaml}}]\n"
+	h := w.Hosts["10.10.0.2"]
+	answer := h.Answer
+	h.Answer = func(command string) (string, error) {
+		out, err := answer(command)
+		return strings.Replace(out, "- context:\n", "- context:\n"+extension, 1), err
+	}
+	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	if forged, err := cp.Seed.K0s.ExternalKubeconfig(t.Context()); err != nil || !strings.Contains(string(forged), "evil") {
+		t.Fatalf("the controller's kubeconfig isn't forged: %v", err)
+	}
+	k := kubeconfig{path: filepath.Join(t.TempDir(), "kubeconfig"), context: "prod"}
+	if err := writeKubeconfig("", cp, k).Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if written := string(readFile(t, k.path)); strings.Contains(written, "evil") {
+		t.Errorf("got\n%s", written)
 	}
 }
 

@@ -19,8 +19,7 @@ Without HOST, the command adds every host in the cluster file that hasn't joined
 hosts. A host that isn't in the file gets the settings that the hosts with its role have in common, and the command
 adds it to the file.
 
-Without -f, the command finds the controllers through your kubeconfig. kubectl ha-init has saved how to reach them
-in the ConfigMap kube-system/kubectl-ha. New hosts get the k0s binary and flags of a running controller, but no environment variables, files or hooks.
+Without -f, the command uses the cluster file that kubectl ha-init has recorded in your kubeconfig's context.
 
 New controllers get your files in k0s's manifests folder from the other controllers.
 
@@ -36,7 +35,7 @@ const example = `  # Add the hosts in cluster.yaml that haven't joined yet
   # Add a new worker
   kubectl ha-join -f cluster.yaml root@10.10.20.2 --role worker
 
-  # Add a new host without a cluster file
+  # Use the cluster file of the kubeconfig's current context
   kubectl ha-join root@10.10.5.2
 
   # Show the steps without running them

@@ -90,18 +90,18 @@ func TestInvalidCommandLines(t *testing.T) {
 		code int
 		says string
 	}{
-		"no hosts":                         {nil, cli.ExitUsage, "no hosts specified: add [USER@]HOST, or use -f FILE"},
-		"missing kubeconfig":               {[]string{"10.10.5.2", "--kubeconfig", good + "x"}, cli.ExitError, "reading the kubeconfig: "},
-		"--k0s-binary with a cluster file": {[]string{"-f", good, "10.10.5.2", "--k0s-binary", "k0s"}, cli.ExitUsage, "only works without -f"},
-		"invalid --ssh-port":               {[]string{"10.10.5.2", "--ssh-port", "99999"}, cli.ExitUsage, "--ssh-port=99999: want a port number"},
-		"no such file":                     {[]string{"-f", good + "x"}, cli.ExitError, "no such file"},
-		"invalid host":                     {[]string{"-f", good, "a b"}, cli.ExitUsage, `host "a b"`},
-		"invalid --role":                   {[]string{"-f", good, "--role", "single", "10.10.5.2"}, cli.ExitUsage, "--role=single: must be controller, controller+worker or worker"},
-		"--role without hosts":             {[]string{"-f", good, "--role", "controller"}, cli.ExitUsage, "--role needs a HOST argument"},
-		"controller as a worker":           {[]string{"-f", good, "10.10.1.2", "--role=worker"}, cli.ExitError, "10.10.1.2 is a controller in "},
-		"worker as a controller":           {[]string{"-f", good, "10.10.20.2", "--role=controller"}, cli.ExitError, "10.10.20.2 is a worker in "},
-		"load balancer host":               {[]string{"-f", good, "10.10.4.10"}, cli.ExitError, "is also a controller"},
-		"invalid cluster file":             {[]string{"-f", brackets, "10.10.5.2"}, cli.ExitError, "unknown field"},
+		"no cluster file":    {[]string{"--kubeconfig", os.DevNull}, cli.ExitUsage, "-f FILE"},
+		"missing kubeconfig": {[]string{"10.10.5.2", "--kubeconfig", good + "x"}, cli.ExitUsage, "-f FILE"},
+
+		"invalid --ssh-port":     {[]string{"10.10.5.2", "--ssh-port", "99999"}, cli.ExitUsage, "--ssh-port=99999: want a port number"},
+		"no such file":           {[]string{"-f", good + "x"}, cli.ExitError, "no such file"},
+		"invalid host":           {[]string{"-f", good, "a b"}, cli.ExitUsage, `host "a b"`},
+		"invalid --role":         {[]string{"-f", good, "--role", "single", "10.10.5.2"}, cli.ExitUsage, "--role=single: must be controller, controller+worker or worker"},
+		"--role without hosts":   {[]string{"-f", good, "--role", "controller"}, cli.ExitUsage, "--role needs a HOST argument"},
+		"controller as a worker": {[]string{"-f", good, "10.10.1.2", "--role=worker"}, cli.ExitError, "10.10.1.2 is a controller in "},
+		"worker as a controller": {[]string{"-f", good, "10.10.20.2", "--role=controller"}, cli.ExitError, "10.10.20.2 is a worker in "},
+		"load balancer host":     {[]string{"-f", good, "10.10.4.10"}, cli.ExitError, "is also a controller"},
+		"invalid cluster file":   {[]string{"-f", brackets, "10.10.5.2"}, cli.ExitError, "unknown field"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			command := New(genericiooptions.NewTestIOStreamsDiscard())

@@ -30,8 +30,7 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
-	o.AddDiscovery(flags)
-	o.AddK0sBinary(flags)
+	o.AddKubeFlags(flags)
 	o.AddEditFile(flags)
 	flags.StringVar(&o.Role, "role", o.Role,
 		"role of hosts that aren't in the cluster file: controller, controller+worker or worker (default: the role of "+
@@ -51,9 +50,6 @@ func (o *Options) Validate() error {
 	}
 	if o.Role != "" && len(o.Targets) == 0 {
 		errs = append(errs, errors.New("--role needs a HOST argument: for hosts in the cluster file, set the role there"))
-	}
-	if o.File == "" && len(o.Targets) == 0 {
-		errs = append(errs, errors.New("no hosts specified: add [USER@]HOST, or use -f FILE"))
 	}
 	return errors.Join(errs...)
 }

@@ -1,9 +1,9 @@
 package hastatus
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -21,29 +21,22 @@ import (
 // the API knows.
 func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	o.Timeout, o.ConnectTimeout = o.RequestTimeout, o.RequestTimeout // the command only waits for responses
-	finding, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("no response within %s", o.Timeout))
-	defer cancel()
-	err := o.Discover(finding)
-	if err != nil && (o.File != "" || o.UserAPI() == nil) {
-		return nil, err
-	}
-	if expired, found := errors.AsType[*operation.ExpiredAdminError](err); found {
-		objects := &health.Objects{Unknown: machine.CauseOf(err)}
-		admins := []kube.Admin{expired.Admin}
-		return &health.Snapshot{Taken: time.Now(), Selection: o.Selection(), Objects: objects, Admins: admins}, nil
-	}
-	if err != nil {
-		objects := operation.ObserveObjects(finding, o.UserAPI())
-		objects.Unknown = machine.CauseOf(err)
-		return &health.Snapshot{Taken: time.Now(), Selection: o.Selection(), Objects: objects}, nil
-	}
-	if err := o.Complete(); err != nil {
-		return nil, err
+	if o.File != "" {
+		if err := cmp.Or(o.SelectFile(), o.Complete()); err != nil {
+			return nil, err
+		}
 	}
 	reporter := o.Reporter(report.ModePlain)
-	connector := o.Connector(reporter)
-	connect := controlplane.ConnectThrough(machine.ConnectBy(connector).WithTimeout(o.Timeout))
-	op := operation.New(&o.Options, commandName, o.NewSettings(reporter), connect)
+	defer reporter.Close()
+	connect := machine.ConnectBy(o.Connector(reporter)).WithTimeout(o.Timeout)
+	if o.File == "" {
+		began := time.Now()
+		var err error
+		if connect, err = o.Discover(ctx, connect); err != nil {
+			return o.observeAPI(ctx, began, err)
+		}
+	}
+	op := operation.New(&o.Options, commandName, o.NewSettings(reporter), controlplane.ConnectThrough(connect))
 	defer op.Close()
 	op.Inspect(ctx)
 	op.LoadBalancer.Locate(ctx, op.ControlPlane)
@@ -61,6 +54,24 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 		s.Settings.Syncer = op.LoadBalancer.Config.Syncer.Enabled
 	}
 	return s, ctx.Err()
+}
+
+// observeAPI returns what the API knows, after the search for the hosts has failed. The API only gets the time that's
+// left since the search began.
+func (o *Options) observeAPI(ctx context.Context, began time.Time, failure error) (*health.Snapshot, error) {
+	if o.UserAPI() == nil {
+		return nil, failure
+	}
+	s := &health.Snapshot{Taken: time.Now(), Selection: o.Selection(), Objects: &health.Objects{}}
+	if expired, found := errors.AsType[*operation.ExpiredAdminError](failure); found {
+		s.Admins = []kube.Admin{expired.Admin}
+	} else {
+		ctx, cancel := context.WithDeadline(ctx, began.Add(o.Timeout))
+		defer cancel()
+		s.Objects = operation.ObserveObjects(ctx, o.UserAPI())
+	}
+	s.Objects.Unknown = machine.CauseOf(failure)
+	return s, nil
 }
 
 // settingsOf converts the result of comparing the hosts with the cluster file.

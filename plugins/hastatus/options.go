@@ -37,7 +37,8 @@ func outputs() []string { return []string{"table", "json", "yaml", "snapshot"} }
 func (o *Options) addFlags(command *cobra.Command) {
 	flags := command.Flags()
 	o.AddClusterFlags(flags)
-	o.AddDiscovery(flags)
+	o.AddKubeFlags(flags)
+	o.AddDataDir(flags)
 	cli.AddOutput(command, &o.Output, outputs())
 	cli.AddWatch(flags, &o.Watch, &o.Interval)
 	flags.DurationVar(&o.Wait, "wait", 0, "wait until everything is healthy, but no longer than this, such as 10m")

@@ -55,8 +55,7 @@ func Flags(command *cobra.Command) {
 // takesFile reports whether a flag's value is a local file. The shell completes those itself.
 func takesFile(flag string) bool {
 	return slices.Contains([]string{
-		"filename", "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "k0s-binary", "snapshot", "output-file",
-		"from-backup",
+		"filename", "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "snapshot", "output-file", "from-backup",
 	}, flag)
 }
 

@@ -51,6 +51,8 @@ current-context: here
 contexts:
   - {name: here, context: {cluster: this, user: anna}}
   - {name: there, context: {cluster: that, user: anna}}
+  - name: with-file
+    context: {cluster: that, user: anna, extensions: [{name: kubectl-ha.io/cluster-file, extension: {path: "FILE"}}]}
 clusters:
   - {name: this, cluster: {server: "SERVER"}}
   - {name: that, cluster: {server: "http://127.0.0.1:1"}}
@@ -82,7 +84,7 @@ func TestSuggestions(t *testing.T) {
 	dir := t.TempDir()
 	file, mine, broken := filepath.Join(dir, "cluster.yaml"), filepath.Join(dir, "config"), filepath.Join(dir, "broken.yaml")
 	put(t, file, clusterFile)
-	put(t, mine, strings.ReplaceAll(kubeconfig, "SERVER", server.URL))
+	put(t, mine, strings.NewReplacer("SERVER", server.URL, "FILE", file).Replace(kubeconfig))
 	put(t, broken, "kind: [")
 	t.Setenv("KUBECONFIG", mine)
 	const nothing = ""
@@ -100,11 +102,12 @@ func TestSuggestions(t *testing.T) {
 		"members from the file":                  {[]string{"remove", "-f", file, ""}, "cp1\t10.10.0.2"},
 		"hosts from the file":                    {[]string{"join", "-f", file, "cp1", ""}, "10.10.1.2\tcontroller+worker"},
 		"hosts without a file":                   {[]string{"join", ""}, nothing},
+		"hosts from the recorded file":           {[]string{"join", "--context", "with-file", "cp"}, "cp1\t10.10.0.2"},
 		"an invalid file":                        {[]string{"join", "-f", broken, ""}, nothing},
 		"an API that doesn't respond":            {[]string{"eject", "--context", "there", ""}, nothing},
 		"a missing context":                      {[]string{"eject", "--context", "nowhere", ""}, nothing},
 		"a missing kubeconfig":                   {[]string{"eject", "--kubeconfig", file + "x", ""}, nothing},
-		"contexts":                               {[]string{"eject", "--context", ""}, "here there"},
+		"contexts":                               {[]string{"eject", "--context", ""}, "here there with-file"},
 		"contexts from another kubeconfig":       {[]string{"eject", "--kubeconfig", file, "--context", ""}, nothing},
 		"clusters":                               {[]string{"eject", "--cluster", "tha"}, "that"},
 		"users":                                  {[]string{"eject", "--user", ""}, "anna"},

@@ -1,6 +1,7 @@
 package completion
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -122,6 +123,9 @@ func hosts(_ context.Context, f flags) []candidate {
 func (f flags) controllers() []*config.HostEntry {
 	path := f.value("filename")
 	if path == "" {
+		path = f.recordedFile()
+	}
+	if path == "" {
 		return nil
 	}
 	file, err := config.LoadHosts(path)
@@ -129,4 +133,13 @@ func (f flags) controllers() []*config.HostEntry {
 		return nil
 	}
 	return file.Cluster.Controllers()
+}
+
+// recordedFile returns the path of the cluster file that the kubeconfig's context records, or an empty string.
+func (f flags) recordedFile() string {
+	all, err := f.kube().ToRawKubeConfigLoader().RawConfig()
+	if err != nil || f.command.Flag("context") == nil { // commands without --context require -f
+		return ""
+	}
+	return kube.RecordedFile(all.Contexts[cmp.Or(f.value("context"), all.CurrentContext)]).Path
 }

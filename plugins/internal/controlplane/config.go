@@ -61,8 +61,7 @@ func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config
 		sans = append(sans, previous) // clients may still use it
 	}
 	for _, h := range lb.Hosts {
-		// The ConfigMap kubectl-ha must not add addresses to a certificate. The seed's configuration already has them.
-		if h.PrivateAddress != "" && cp.Discovery == nil && !slices.Contains(sans, h.PrivateAddress) {
+		if h.PrivateAddress != "" && !slices.Contains(sans, h.PrivateAddress) {
 			sans = append(sans, h.PrivateAddress)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // the cluster file.
 const ConfigMap = "kube-system/" + kube.ConfigMapName
 
-// SaveHosts updates the ConfigMap kubectl-ha. For commands without a cluster file, it says how to reach the load
+// SaveHosts updates the ConfigMap kubectl-ha. For ha-status without a cluster file, it says how to reach the load
 // balancer and the controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't
 // list the members in leaving.
 func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step {
@@ -36,7 +36,7 @@ func SaveHosts(title string, cp *ControlPlane, leaving ...etcd.Member) step.Step
 			return "already up to date", nil
 		},
 		Detail: func(context.Context) ([]string, error) {
-			return []string{fmt.Sprintf("ConfigMap %s: load balancer settings, and the user, address and port of "+
+			return []string{fmt.Sprintf("ConfigMap %s: the load balancer's address, and the user, address and port of "+
 				"each controller and HAProxy host", ConfigMap)}, nil
 		},
 		Run: func(ctx context.Context) error {

@@ -46,13 +46,15 @@ type Controller struct {
 }
 
 func (m *Controller) inspect(ctx context.Context, connect machine.ConnectFunc) {
-	m.Inspect(ctx, connect, func(ctx context.Context) error {
-		m.status = m.askStatus(ctx)
-		err := m.identify(ctx)
-		m.New = m.CA == "" && !m.Running()
-		m.unused = err == nil && m.New && m.lacksData(ctx)
-		return err
-	})
+	m.Inspect(ctx, connect, m.inspectRole)
+}
+
+func (m *Controller) inspectRole(ctx context.Context) error {
+	m.status = m.askStatus(ctx)
+	err := m.identify(ctx)
+	m.New = m.CA == "" && !m.Running()
+	m.unused = err == nil && m.New && m.lacksData(ctx)
+	return err
 }
 
 // lacksData reports whether k0s's data directory is known to be empty.

@@ -32,8 +32,6 @@ type ControlPlane struct {
 	Unlisted []haproxy.BackendServer
 	// Override applies the user's SSH flags to a connection to a host that isn't in the file. It's nil without such flags.
 	Override func(config.Connection) config.Connection
-	// Discovery is nil if there's a cluster file.
-	Discovery *Discovery
 	// RequestTimeout is how long a host, an etcd member or an API server may take to respond before it counts as unreachable.
 	RequestTimeout time.Duration
 
@@ -87,7 +85,10 @@ func isInspected(m *Controller) bool { return m.Inspected }
 
 // Inspect connects to all controllers, and finds out who they are. It changes nothing.
 func (cp *ControlPlane) Inspect(ctx context.Context) {
-	cp.inspectHosts(ctx)
+	_ = machine.Each(ctx, cp.hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
+		m.inspect(ctx, cp.connect.Host)
+		return nil
+	})
 	for _, m := range cp.Unreachable() {
 		unreachable, found := errors.AsType[*host.UnreachableError](m.Problem)
 		if found && m.Entry.Address() == "" && !m.Entry.Conn.Forwarded() && !unreachable.Address.IsLoopback() {
@@ -106,7 +107,7 @@ func (cp *ControlPlane) Inspect(ctx context.Context) {
 // Refresh inspects the reachable controllers again, over the same connections.
 func (cp *ControlPlane) Refresh(ctx context.Context) {
 	_ = machine.Each(ctx, cp.Inspected(), cp.Parallel, func(ctx context.Context, m *Controller) error {
-		cp.inspectHost(ctx, m, func(context.Context, config.Connection) (machine.Conn, error) { return m.Conn, nil })
+		m.inspect(ctx, func(context.Context, config.Connection) (machine.Conn, error) { return m.Conn, nil })
 		return nil
 	})
 }

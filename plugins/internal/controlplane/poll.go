@@ -121,20 +121,24 @@ func (cp *ControlPlane) InspectUnlisted(ctx context.Context, address netip.Addr)
 	return m
 }
 
-// unlisted returns a controller that isn't in the file. Its inspection takes its settings from k0s's service.
+// unlisted returns a controller that isn't in the file.
 func (cp *ControlPlane) unlisted(address netip.Addr) *Controller {
 	entry := &config.HostEntry{Conn: cp.File.Cluster.ConnectionsTo(address.String())[0], Role: config.RoleController}
 	if all := cp.File.Cluster.Controllers(); len(all) > 0 {
 		entry.DataDir = all[0].DataDir
 	}
-	return cp.newController(&machine.Machine{Entry: entry, Discovered: true})
+	return cp.newController(&machine.Machine{Entry: entry})
 }
 
+// inspectUnlisted inspects a controller that isn't in the file, with the settings of k0s's service.
 func (cp *ControlPlane) inspectUnlisted(ctx context.Context, m *Controller) {
 	connect := func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
 		return cp.ConnectUnlisted(ctx, m.Entry)
 	}
-	cp.inspectHost(ctx, m, connect)
+	m.Inspect(ctx, connect, func(ctx context.Context) error {
+		m.UseServiceSettings()
+		return m.inspectRole(ctx)
+	})
 }
 
 // ConnectUnlisted tries all ways to connect to a host that isn't in the file, at the same time. The entry gets the

@@ -27,7 +27,7 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		if err == nil {
 			b.Running = state.Running
 		}
-		if err == nil && lb.settings(h).Check == haproxy.CheckReadyz {
+		if err == nil && spec(lb.Config).Check == haproxy.CheckReadyz {
 			b.Expires = h.expires
 		}
 		if err == nil && state.HasBlock && state.Runtime != nil {

@@ -27,7 +27,6 @@ type LoadBalancer struct {
 	Config      *config.LoadBalancer
 	Hosts       []*HAProxyMachine // that could be inspected
 	Unreachable []*HAProxyMachine
-	Discovered  bool // the document isn't from a cluster file, so Inspect reads the settings on the hosts
 }
 
 // HAProxyMachine is a host that runs HAProxy.
@@ -38,7 +37,6 @@ type HAProxyMachine struct {
 	Problem error // why it couldn't be inspected
 
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
-	own       *haproxy.Spec     // the settings in that file, if they count instead of the document's
 	adoption  *haproxy.Adoption // existing sections that the managed block replaces; nil if there are none
 	issuer    string            // fingerprint of the CA next to its client certificate
 	expires   time.Time         // when that certificate ends; zero if there is none
@@ -78,11 +76,6 @@ func (lb *LoadBalancer) Inspect(ctx context.Context, connect machine.ConnectFunc
 		h.Problem = h.At(h.inspect(ctx, connect, lb))
 		return nil
 	})
-	lb.dropProblematic()
-}
-
-// dropProblematic moves the hosts with a problem to lb.Unreachable.
-func (lb *LoadBalancer) dropProblematic() {
 	lb.Hosts = slices.DeleteFunc(lb.Hosts, func(h *HAProxyMachine) bool {
 		if h.Problem != nil {
 			lb.Unreachable = append(lb.Unreachable, h)
@@ -113,22 +106,15 @@ func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFun
 			h.Entry.PrivateAddress = address.String()
 		}
 	}
-	path := lb.Config.ConfigPath
-	if lb.Discovered {
-		if path, err = h.findConfig(ctx, path); err != nil {
-			return err
-		}
-	}
-	h.cfg, err = h.Conn.ReadFile(ctx, path)
-	if block := h.block(); block != nil && lb.Discovered {
-		h.own = &block.Spec
-		h.own.ConfigPath = path
-	}
+	h.cfg, err = h.Conn.ReadFile(ctx, lb.Config.ConfigPath)
 	if err := unlessAbsent(err); err != nil {
 		return err
 	}
 	return h.readCertificate(ctx)
 }
+
+// block returns the managed block that the host had during the inspection, or nil.
+func (h *HAProxyMachine) block() *haproxy.Parsed { return haproxy.BlockIn(h.cfg) }
 
 func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
@@ -173,7 +159,7 @@ func spec(lb *config.LoadBalancer) haproxy.Spec {
 // client returns a client that configures HAProxy on a host. Checks of /readyz need a client certificate. Without one,
 // HAProxy only checks for a TLS handshake.
 func (lb *LoadBalancer) client(h *HAProxyMachine, certified bool) *haproxy.Balancer {
-	s := lb.settings(h)
+	s := spec(lb.Config)
 	if s.Check == haproxy.CheckReadyz && !certified {
 		s.Check, s.CAFile, s.ClientFile = haproxy.CheckTLS, "", ""
 	}

@@ -75,9 +75,6 @@ func (h *HAProxyMachine) WritePolicy(ctx context.Context, text []byte) error {
 // file. With the old policy, the syncer would undo the new settings. It returns nil if there's no policy, or if it
 // doesn't have to change.
 func (lb *LoadBalancer) updatedPolicy(ctx context.Context, h *HAProxyMachine) ([]byte, error) {
-	if lb.Discovered {
-		return nil, nil
-	}
 	before, _, err := h.ReadPolicy(ctx)
 	if err != nil || before == nil || before.Spec() == spec(lb.Config) && before.VirtualAddress == lb.VirtualAddress() {
 		return nil, err

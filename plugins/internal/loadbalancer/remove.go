@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
@@ -36,7 +37,7 @@ func (lb *LoadBalancer) CheckOwner(ctx context.Context, controllers []netip.Addr
 		if _, found, err := haproxy.FindBlock(h.cfg); err != nil || found {
 			return cmp.Or(err, h.checkBlock(lb.Config.Name, controllers, ca))
 		}
-		loaded, err := h.findConfig(ctx, "")
+		loaded, err := LoadedConfig(ctx, h.Conn)
 		switch {
 		case err != nil:
 			return err
@@ -49,6 +50,20 @@ func (lb *LoadBalancer) CheckOwner(ctx context.Context, controllers []netip.Addr
 		}
 		return nil
 	}))
+}
+
+// findBlockScript prints the files with the managed block that HAProxy's service has loaded.
+const findBlockScript = `pid=$(systemctl show -p MainPID haproxy 2>/dev/null || cat /run/haproxy.pid 2>/dev/null)
+tr '\0' '\n' 2>/dev/null <"/proc/${pid#MainPID=}/cmdline" | sed -n '/^-f$/{n;p;}' | while read -r path; do
+	grep -ls '^[[:space:]]*# BEGIN kubectl-ha' "$path" "$path"/*.cfg
+done
+true`
+
+// LoadedConfig returns the path of the file with the managed block that HAProxy has loaded, or an empty string.
+func LoadedConfig(ctx context.Context, conn machine.Conn) (string, error) {
+	out, err := conn.Output(ctx, shell.Script(findBlockScript), nil)
+	path, _, _ := strings.Cut(out, "\n")
+	return path, err
 }
 
 // checkBlock returns an error unless the managed block is for the cluster with these controllers and this CA. The CA

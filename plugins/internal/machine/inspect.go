@@ -44,19 +44,21 @@ func (m *Machine) inspect(ctx context.Context, connect ConnectFunc) error {
 	if err := m.findBinary(ctx); err != nil {
 		return err
 	}
-	if m.Discovered && len(m.Facts.K0sArgs) > 0 {
-		m.copySettings()
-	}
 	m.K0s = &k0s.Instance{
 		Conn: conn, Binary: m.Facts.K0sPath, DataDir: m.Entry.DataDirOrDefault(), KubeletRootDir: m.Entry.KubeletRootDir,
 	}
 	return m.findPendingHooks(ctx)
 }
 
-// copySettings takes the entry's settings from k0s's service.
-func (m *Machine) copySettings() {
+// UseServiceSettings takes the entry's directories and role from k0s's service, if the host has one. It's for hosts
+// that aren't in a cluster file. Call it first in the function that Inspect calls.
+func (m *Machine) UseServiceSettings() {
+	if len(m.Facts.K0sArgs) == 0 {
+		return
+	}
 	h, service := m.Entry, k0s.Status{Args: m.Facts.K0sArgs}
 	h.DataDir, h.KubeletRootDir = cmp.Or(service.DataDir(), h.DataDir), service.KubeletRootDir()
+	m.K0s.DataDir, m.K0s.KubeletRootDir = h.DataDirOrDefault(), h.KubeletRootDir
 	if h.IsController() {
 		h.Role, h.NoTaints = config.RoleController, service.NoTaints()
 		if service.EnablesWorker() {

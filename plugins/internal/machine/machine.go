@@ -77,9 +77,6 @@ type Machine struct {
 	Facts   *host.Facts
 	K0s     *k0s.Instance
 
-	// Discovered says that the entry isn't from a cluster file. Inspect then takes its settings from k0s's service.
-	Discovered bool
-
 	Inspected bool   // Inspect succeeded
 	Part      Part   // that it has in the run
 	Problem   error  // why Inspect failed, or why its Part is Failed

@@ -129,7 +129,7 @@ func (op *Operation) checkPorts() []error {
 				problems = append(problems, portTaken(h.Conn.Name(), port, process, "HAProxy"))
 			}
 		}
-		if port := statsPort(op.LoadBalancer.Config.Stats); port != 0 && !op.LoadBalancer.Discovered {
+		if port := statsPort(op.LoadBalancer.Config.Stats); port != 0 {
 			if process, taken := h.Facts.ListeningTCP[port]; taken && process != "haproxy" {
 				problems = append(problems, fmt.Errorf("%w, or set spec.stats.listen or spec.stats.disabled in the LoadBalancer",
 					portTaken(h.Conn.Name(), port, process, "HAProxy's statistics page")))

@@ -45,7 +45,7 @@ func TestSurvey(t *testing.T) {
 			})})
 			op.began, op.Workers = time.Now().Add(-time.Minute), nil
 			for _, m := range op.ControlPlane.Controllers() {
-				m.Voter, m.Note = true, c.note
+				m.Voter, m.Checkpoint = true, c.note
 			}
 			asked, checked := 0, 0
 			skip := func(context.Context) (string, error) { asked++; return c.reason, c.skipErr }

@@ -11,14 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
-// errNoLoadBalancer means that neither the command line nor the ConfigMap kubectl-ha specifies an HAProxy host.
-var errNoLoadBalancer = errors.New("no HAProxy host specified: pass -f FILE or --lb HOST")
-
-// Text generates a cluster file from what the API knows. The EtcdMember objects say which controllers there are. The
-// ConfigMap kubectl-ha says how to reach them, and where HAProxy is. If balancersNamed is set, the user has specified
-// the load balancer's hosts, so Text leaves out those from the ConfigMap. server is the URL in the kubeconfig.
-func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server string,
-	balancersNamed bool) ([]byte, error) {
+// describe generates a cluster file from what the API knows. The EtcdMember objects say which controllers there are.
+// The ConfigMap kubectl-ha says how to reach them, and where HAProxy is, unless the user has passed --lb. server is the
+// URL in the kubeconfig.
+func (o *Options) describe(ctx context.Context, api *kube.Cluster, server string) ([]byte, error) {
 	note, err := api.SavedFile(ctx)
 	if err != nil {
 		return nil, err
@@ -29,17 +25,14 @@ func (f *DiscoveryFlags) Text(ctx context.Context, api *kube.Cluster, server str
 			return nil, err
 		}
 	}
-	if k.saved == nil && !balancersNamed {
-		return nil, errNoLoadBalancer
-	}
 	if k.members, err = api.EtcdMembers(ctx); err != nil {
 		return nil, err
 	}
-	cluster, lb := f.file(k)
+	cluster, lb := o.combine(k)
 	if len(cluster.Hosts) == 0 {
 		return nil, errors.New("the cluster has no EtcdMember objects, which k0s creates since v1.31")
 	}
-	if balancersNamed && lb != nil {
+	if len(o.LoadBalancers) > 0 && lb != nil {
 		lb.Hosts = nil
 	}
 	return config.Write(cluster, lb)
@@ -52,9 +45,9 @@ type knowledge struct {
 	server  string // URL in the kubeconfig
 }
 
-// file combines the sources. EtcdMember objects decide which hosts are controllers. The ConfigMap only says how to
+// combine combines the sources. EtcdMember objects decide which hosts are controllers. The ConfigMap only says how to
 // reach them.
-func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalancer) {
+func (o *Options) combine(k knowledge) (*config.Cluster, *config.LoadBalancer) {
 	cluster, lb := &config.Cluster{}, (*config.LoadBalancer)(nil)
 	var saved []*config.HostEntry
 	if k.saved != nil {
@@ -66,11 +59,11 @@ func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalance
 		address, err := netip.ParseAddr(h.Address())
 		if i := slices.Index(addresses, address); err == nil && i >= 0 {
 			addresses = slices.Delete(addresses, i, i+1)
-			cluster.Hosts = append(cluster.Hosts, f.host(h.Conn, h.PrivateAddress))
+			cluster.Hosts = append(cluster.Hosts, o.controllerEntry(h.Conn, h.PrivateAddress))
 		}
 	}
 	for _, address := range addresses {
-		cluster.Hosts = append(cluster.Hosts, f.host(f.Connection(address.String()), ""))
+		cluster.Hosts = append(cluster.Hosts, o.controllerEntry(o.Connection(address.String()), ""))
 	}
 	switch {
 	case k.saved == nil:
@@ -79,7 +72,7 @@ func (f *DiscoveryFlags) file(k knowledge) (*config.Cluster, *config.LoadBalance
 		return cluster, nil
 	}
 	for _, h := range lb.Hosts {
-		h.Conn = f.Override(h.Conn)
+		h.Conn = o.Override(h.Conn)
 	}
 	return cluster, lb
 }
@@ -102,11 +95,11 @@ func (k knowledge) controllers(saved []*config.HostEntry) []netip.Addr {
 	return addresses
 }
 
-// host describes a controller. Its role and other settings are only known once it's inspected.
-func (f *DiscoveryFlags) host(conn config.Connection, privateAddress string) *config.HostEntry {
-	h := &config.HostEntry{Conn: f.Override(conn), PrivateAddress: privateAddress, Role: config.RoleController}
-	if f.DataDir != config.DefaultDataDir {
-		h.DataDir = f.DataDir
+// controllerEntry describes a controller. Its role and other settings are only known once it's inspected.
+func (o *Options) controllerEntry(conn config.Connection, privateAddress string) *config.HostEntry {
+	h := &config.HostEntry{Conn: o.Override(conn), PrivateAddress: privateAddress, Role: config.RoleController}
+	if o.DataDir != config.DefaultDataDir {
+		h.DataDir = o.DataDir
 	}
 	return h
 }

@@ -2,7 +2,6 @@ package operation
 
 import (
 	"encoding/base64"
-	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -80,7 +79,7 @@ func cluster(text string, nodes []runtime.Object, objects ...runtime.Object) *ku
 	}
 }
 
-func TestText(t *testing.T) {
+func TestDescribe(t *testing.T) {
 	members := []runtime.Object{
 		etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp2", "10.10.1.2", "True"), etcdMember("cp3", "10.10.2.2", "True"),
 		etcdMember("gone", "10.10.8.2", "False"), controlNode("w1", "10.10.7.2"),
@@ -89,34 +88,34 @@ func TestText(t *testing.T) {
 		api    *kube.Cluster
 		server string
 		named  bool
-		change func(f *DiscoveryFlags)
+		change func(f *Options)
 	}{
 		"from the ConfigMap": {cluster(savedFile, []runtime.Object{controllerNode("cp3", "10.10.2.2")}, members...), "", false, nil},
 		"a controller that ha-eject was removing": {cluster(savedFile, nil,
 			etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp9", "10.10.9.2", "False")), "", false, nil},
-		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *DiscoveryFlags) {
+		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *Options) {
 			f.SSHUser, f.SSHPort, f.SSHKey, f.DataDir = "anna", 22022, "/keys/id", "/data/k0s"
 		}},
 		"from the flag lb": {cluster("", []runtime.Object{
 			controllerNode("cp1", "10.10.0.2"), controllerNode("cp3", "10.10.2.2"), controllerNode("w1", "10.10.1.2"),
 		}, members...), "https://vip.example:6443", true, nil},
+		"only from the kubeconfig":                   {cluster("", nil, members...), "https://vip.example:6443", false, nil},
 		"from the kubeconfig of a single controller": {cluster("", nil, members...), "https://10.10.0.2:6443", true, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newDiscoveryFlags(new(SSHFlags), new(string))
-			if c.change != nil {
-				c.change(&f)
+			o := parse(t)
+			if c.named {
+				o.LoadBalancers = []string{"10.10.4.10"}
 			}
-			text, err := f.Text(t.Context(), c.api, c.server, c.named)
+			if c.change != nil {
+				c.change(o)
+			}
+			text, err := o.describe(t.Context(), c.api, c.server)
 			if err != nil {
 				t.Fatal(err)
 			}
 			golden.Compare(t, strings.ReplaceAll(name, " ", "-"), string(text))
-			var balancers []string
-			if c.named {
-				balancers = []string{"10.10.4.10"}
-			}
-			if _, err := config.LoadText(controlplane.ConfigMap, text, balancers...); err != nil {
+			if _, err := config.LoadText(controlplane.ConfigMap, text, o.LoadBalancers...); err != nil {
 				t.Errorf("the generated file is invalid: %v", err)
 			}
 		})
@@ -126,17 +125,14 @@ func TestText(t *testing.T) {
 func TestErrorSaysWhatIsMissing(t *testing.T) {
 	member := etcdMember("cp1", "10.10.0.2", "True")
 	for name, c := range map[string]struct {
-		api   *kube.Cluster
-		named bool
-		says  string
+		api  *kube.Cluster
+		says string
 	}{
-		"no ConfigMap":       {cluster("", nil, member), false, "pass -f FILE or --lb HOST"},
-		"a broken ConfigMap": {cluster("kind: x", nil, member), false, "kube-system/kubectl-ha:1: "},
-		"no controllers":     {cluster(savedFile, nil, controlNode("w1", "10.10.20.2")), false, "no EtcdMember objects"},
+		"a broken ConfigMap": {cluster("kind: x", nil, member), "kube-system/kubectl-ha:1: "},
+		"no controllers":     {cluster(savedFile, nil, controlNode("w1", "10.10.20.2")), "no EtcdMember objects"},
 	} {
-		f := newDiscoveryFlags(new(SSHFlags), new(string))
-		_, err := f.Text(t.Context(), c.api, "", c.named)
-		if err == nil || !strings.Contains(err.Error(), c.says) || errors.Is(err, errNoLoadBalancer) != (name == "no ConfigMap") {
+		_, err := parse(t).describe(t.Context(), c.api, "")
+		if err == nil || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -212,8 +208,7 @@ func TestRedirect(t *testing.T) {
 		"another controller was removed":  {fingerprint, "10.10.2.2", ""},
 		"same address in another cluster": {"other", "10.10.0.2", ""},
 	} {
-		f := newDiscoveryFlags(new(SSHFlags), new(string))
-		*f.Kube.KubeConfig = path
+		f := newKubeFlags(&path)
 		if got := f.Redirect(c.ca, func(host string) bool { return host == c.removed }, "https://10.10.1.2:6443"); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -5,14 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/cli-runtime/pkg/genericiooptions"
-
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -42,20 +39,17 @@ func newWorld(t *testing.T, ca *machinetest.Authority, controllers ...string) ce
 	return certifiedWorld{w, ca}
 }
 
-// discovered inspects the hosts as if Discover had found this text. The targets are new controllers.
-func discovered(t *testing.T, w certifiedWorld, text string, targets ...string) *Operation {
+// discovered inspects the hosts as if Discover had found this text.
+func discovered(t *testing.T, w certifiedWorld, text string) *Operation {
 	t.Helper()
-	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.found = []byte(text)
-	o.discovery.CA, _ = kube.Fingerprint([]byte(w.ca.PEM))
-	err := o.Complete()
-	if err == nil {
-		_, _, err = o.AddHosts("", targets...)
-	}
-	if err != nil {
+	o := parse(t)
+	ca, _ := kube.Fingerprint([]byte(w.ca.PEM))
+	connect := controlplanetest.Connectors(w.World, etcdtest.New(), nil)
+	var err error
+	if connect.Host, err = o.useVerified(t.Context(), []byte(text), ca, connect.Host); err != nil {
 		t.Fatal(err)
 	}
-	op := New(&o, "kubectl test", w.Settings, controlplanetest.Connectors(w.World, etcdtest.New(), nil))
+	op := New(o, "kubectl test", w.Settings, connect)
 	op.Inspect(t.Context())
 	if err := op.Settle(t.Context()); err != nil {
 		t.Fatal(err)
@@ -117,17 +111,13 @@ func TestSettingsComeFromTheControllers(t *testing.T) {
 	const cplb = "  k0s: {config: {spec: {network: {controlPlaneLoadBalancing: " +
 		"{enabled: true, keepalived: {vrrpInstances: [{virtualIPs: [192.0.2.66]}]}}}}}}\n"
 	for _, more := range []string{cplb, oneBalancer} {
-		op := discovered(t, w, oneController+more, "10.10.1.2")
-		if lb := op.LoadBalancer.Config; lb.CPLB || lb.Address != "10.10.4.10" || len(op.ControlPlane.Controllers()) != 2 {
+		op := discovered(t, w, oneController+more)
+		if lb := op.LoadBalancer.Config; lb.CPLB || lb.Address != "10.10.4.10" || len(op.ControlPlane.Controllers()) != 1 {
 			t.Errorf("got %+v, %v", lb, op.Problems())
 		}
 		for _, m := range op.ControlPlane.Controllers() {
 			if m.K0s.DataDir != "/data" || m.Entry.Role != config.RoleControllerWorker || !m.Entry.NoTaints {
 				t.Errorf("%s: got %+v", m.Name(), m.Entry)
-			}
-			object, _ := op.ControlPlane.WithAddresses(op.ControlPlane.Seed.Config, m)
-			if sans := strings.Join(object.SANs(), " "); strings.Contains(sans, "192.0.2.") {
-				t.Errorf("%s: got the SANs %s", m.Name(), sans)
 			}
 		}
 	}
@@ -155,13 +145,28 @@ func TestLoadBalancerFromTheConfigMapIsVerified(t *testing.T) {
 		if own := len(op.LoadBalancer.Hosts) == 1; own != c.own {
 			t.Errorf("%s: got %v", name, op.Problems())
 		}
-		if !c.own {
-			continue
+		if want := haproxy.BlockIn([]byte(c.cfg)); c.own && string(op.LoadBalancer.Config.Check) != string(want.Spec.Check) {
+			t.Errorf("%s: got the check %s", name, op.LoadBalancer.Config.Check)
 		}
-		configure := loadbalancer.Configure("", "", op.LoadBalancer, op.ControlPlane.AllServers, nil)
-		lines, err := configure.Detail(t.Context())
-		if err != nil || strings.Contains(strings.Join(lines, "\n"), "stats enable") {
-			t.Errorf("%s: HAProxy doesn't keep its settings: %v, %q", name, err, lines)
+	}
+}
+
+func TestLoadBalancerCannotChooseAnotherOnesFile(t *testing.T) {
+	const first, second, custom = "10.10.4.10", "10.10.20.2", "/etc/haproxy/conf.d/k0s.cfg"
+	for secondPath, want := range map[string]string{custom: custom, "/etc/shadow": config.DefaultConfigPath} {
+		w := newWorld(t, machinetest.NewAuthority(t), "10.10.0.2")
+		for address, path := range map[string]string{first: custom, second: secondPath} {
+			w.Hosts[address].Files = map[string]string{path: block(haproxy.Spec{Check: haproxy.CheckTLS}, "10.10.0.2")}
+			w.Hosts[address].Answer = func(command string) (string, error) {
+				if strings.Contains(command, "BEGIN kubectl-ha") {
+					return path + "\n", nil
+				}
+				return "", nil
+			}
+		}
+		op := discovered(t, w, oneController+strings.Replace(oneBalancer, "}]}", "}, {ssh: {address: "+second+"}}]}", 1))
+		if lb := op.LoadBalancer; lb.Config.ConfigPath != want || len(lb.Hosts) != 2 {
+			t.Errorf("with %s: got %s, %v", secondPath, lb.Config.ConfigPath, op.Problems())
 		}
 	}
 }

@@ -48,9 +48,6 @@ func (o *DrainFlags) Validate() error {
 
 // UseDrainOptions applies spec.options.drain from the cluster file. Flags that the user has set take precedence.
 func (o *Options) UseDrainOptions(flags *DrainFlags) {
-	if o.Fileless() {
-		return
-	}
 	file, drain := o.Cluster.Cluster.Drain, &flags.Drain
 	for _, option := range []struct {
 		flag   string

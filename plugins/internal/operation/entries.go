@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // Growth specifies which hosts join a running control plane.
@@ -27,7 +25,7 @@ type Entries struct {
 	targets []string // [USER@]HOST[:PORT]
 	key     string   // from --ssh-key
 	role    config.Role
-	path    string // of the cluster file; empty if there is none
+	path    string // of the cluster file
 	kept    bool   // don't change the file
 }
 
@@ -46,7 +44,6 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 	if err := o.readWith(e); err != nil {
 		return Growth{}, e, err
 	}
-	o.discovery.Role = role
 	var g Growth
 	for _, target := range targets {
 		h := o.Cluster.Cluster.Find(target)
@@ -58,43 +55,26 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 			continue // the user listed it twice
 		}
 		g.Wanted = append(g.Wanted, h)
-		if h.Conn.IsTarget(target) { // otherwise, the ConfigMap kubectl-ha says which host that is
-			o.discovery.Named = append(o.discovery.Named, h)
-		}
 		if slices.Contains(e.targets, target) {
 			g.Unwritten = append(g.Unwritten, h)
-			h.K0sBinaryPath = cmp.Or(o.K0sBinary, h.K0sBinaryPath)
 		}
 	}
 	return g, e, nil
 }
 
-// readWith sets o.Cluster to the cluster file with the new entries. Without a cluster file, it uses the one that
-// Discover generated.
+// readWith sets o.Cluster to the cluster file with the new entries.
 func (o *Options) readWith(e Entries) error {
 	if len(e.targets) == 0 {
 		return nil
 	}
-	var file edited
-	var err error
-	if o.Fileless() {
-		if file, err = e.addedTo(controlplane.ConfigMap, o.found); err != nil {
-			return err
-		}
-		err = o.completeText(file.data)
-	} else {
-		if file, err = e.added(); err != nil {
-			return err
-		}
-		err = o.use(config.LoadText(o.File, file.data, o.targets(o.LoadBalancers)...))
-	}
+	file, err := e.added()
 	if err != nil {
 		return err
 	}
-	remedy := "add its entry to " + o.File + " first"
-	if o.Fileless() {
-		remedy = "use a cluster file with -f FILE"
+	if err := o.use(config.LoadText(o.File, file.data, o.targets(o.LoadBalancers)...)); err != nil {
+		return err
 	}
+	remedy := "add its entry to " + o.File + " first"
 	for _, what := range file.leftOut {
 		o.Cluster.Warnings = append(o.Cluster.Warnings, what+", unlike the other hosts: if it needs any, "+remedy)
 	}
@@ -114,7 +94,7 @@ func (e Entries) added() (edited, error) {
 	if err != nil {
 		return edited{}, fmt.Errorf("reading cluster file: %w", err)
 	}
-	return e.addedTo(e.path, data)
+	return e.addedTo(data)
 }
 
 // Text returns the content of the cluster file with the missing entries. It doesn't write the file.
@@ -123,18 +103,18 @@ func (e Entries) Text() ([]byte, error) {
 	return file.data, err
 }
 
-// addedTo adds the missing entries to a cluster file's content. The name is for errors.
-func (e Entries) addedTo(name string, data []byte) (edited, error) {
+// addedTo adds the missing entries to a cluster file's content.
+func (e Entries) addedTo(data []byte) (edited, error) {
 	file := edited{data: data}
 	for _, target := range e.targets {
-		parsed, err := config.Parse(name, file.data)
+		parsed, err := config.Parse(e.path, file.data)
 		if err != nil {
 			return file, err
 		}
 		if parsed.Cluster.Find(target) != nil {
 			continue
 		}
-		added, err := config.AddHost(name, file.data, target, e.key, e.role)
+		added, err := config.AddHost(e.path, file.data, target, e.key, e.role)
 		if err != nil {
 			return file, err
 		}
@@ -153,9 +133,6 @@ func (e Entries) Add(title string) step.Step {
 		ID:    "add-to-file",
 		Title: title,
 		Skip: func(context.Context) (string, error) {
-			if e.path == "" {
-				return "no cluster file specified", nil
-			}
 			file, err := e.added()
 			switch {
 			case err != nil:
@@ -172,7 +149,7 @@ func (e Entries) Add(title string) step.Step {
 			if err != nil {
 				return nil, fmt.Errorf("reading cluster file: %w", err)
 			}
-			file, err := e.addedTo(e.path, before)
+			file, err := e.addedTo(before)
 			return cli.Diff(e.path, before, file.data), err
 		},
 		Run: func(context.Context) error {

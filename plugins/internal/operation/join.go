@@ -70,7 +70,6 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 	members = slices.DeleteFunc(slices.Clone(members), func(m etcd.Member) bool { return m.In(leaving) })
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	cp.LeaveOut(members, g.Wanted)
-	op.copyFlags(g.Unwritten)
 	cp.TolerateReady(op.Snapshot, members)
 	lb.TolerateFailed(ctx)
 	op.TolerateWorkers()

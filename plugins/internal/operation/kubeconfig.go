@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
@@ -74,10 +75,31 @@ func DescribeRenewals(admins []kube.Admin) []string {
 	return lines
 }
 
+// checkKubeconfig returns an error if the kubeconfig belongs to a different cluster than the hosts. In different
+// networks, hosts can have the same addresses.
+func (op *Operation) checkKubeconfig(ctx context.Context) error {
+	if err := op.Options.CheckRecordedFile(op.ControlPlane); err != nil {
+		return err
+	}
+	if op.Options.userAPI == nil || !op.ControlPlane.Existed() {
+		return nil
+	}
+	fingerprint, err := op.Options.userAPI.CA(ctx)
+	if err != nil {
+		return cli.RetryIfDown(err)
+	}
+	if fingerprint != op.ControlPlane.CA() {
+		return cli.Refuse("%s and the kubeconfig belong to different clusters: choose the right one with "+
+			"--kubeconfig or --context, and check that this machine is in the right network",
+			op.ControlPlane.Seed.Conn.Name())
+	}
+	return nil
+}
+
 // CheckExpiry returns an error if the client certificate in the user's kubeconfig has expired. The API server would
 // only say "Unauthorized".
 func (o *Options) CheckExpiry() error {
-	config, err := o.Discovery.RESTConfig()
+	config, err := o.KubeFlags.RESTConfig()
 	if err != nil || rest.LoadTLSFiles(config) != nil {
 		return err
 	}

@@ -129,7 +129,7 @@ func New(o *Options, command string, settings *machine.Settings, connect control
 	return &Operation{
 		Options: o, command: command, started: time.Now(), began: time.Now(), connect: connect, Settings: settings,
 		ControlPlane: o.NewControlPlane(settings, connect),
-		LoadBalancer: o.NewLoadBalancer(settings),
+		LoadBalancer: loadbalancer.New(settings, o.Cluster.LoadBalancer),
 	}
 }
 
@@ -141,7 +141,6 @@ func (op *Operation) Inspect(ctx context.Context) {
 	inspecting.Go(func() { op.LoadBalancer.Inspect(ctx, op.connect.Host) })
 	inspecting.Go(func() { op.InspectWorkers(ctx, workers) })
 	inspecting.Wait()
-	op.Options.VerifyDiscovered(ctx, op.ControlPlane, op.LoadBalancer)
 }
 
 // InspectWorkers connects to workers, which replace those that the operation had.

@@ -15,7 +15,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -50,36 +49,6 @@ func TestKubeconfigMustMatchTheHosts(t *testing.T) {
 		if err := op.checkKubeconfig(t.Context()); cli.ExitCode(err) != c.code {
 			t.Errorf("%s: got %v", name, err)
 		}
-	}
-}
-
-func TestSettingsFromRunningController(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
-	op := inspected(t, w, nil, nil)
-	op.Options.found = []byte("found through the kubeconfig")
-	cp, lb := op.ControlPlane, op.LoadBalancer.Config
-	cp.Seed.Status().Args = append(strings.Fields("k0s controller --config=/etc/k0s/k0s.yaml --kubelet-root-dir=/data/kubelet "+
-		"--disable-components=coredns"), "--kubelet-extra-args=--node-ip=10.10.0.2 --v=2")
-	cp.Seed.Config, _ = config.ParseObject([]byte("spec: {api: {externalAddress: 10.10.4.9, port: 7443}}"))
-	joiner := cp.Controllers()[1].Entry
-	op.copyFlags([]*config.HostEntry{joiner})
-	const flags = "--disable-components=coredns --kubelet-extra-args=--v=2 --node-ip=10.10.1.2"
-	if strings.Join(joiner.InstallFlags, " ") != flags {
-		t.Errorf("got %q", joiner.InstallFlags)
-	}
-	op.copyKubeletDirs()
-	for _, m := range cp.Controllers() {
-		if m.Entry.KubeletRootDir != "/data/kubelet" || m.K0s.KubeletRootDir != "/data/kubelet" {
-			t.Errorf("%s: got %+v", m.Name(), m.K0s)
-		}
-	}
-	if !strings.Contains(w.Output.String(), "10.10.1.2:22 will use the same k0s flags as cp1: "+flags) {
-		t.Errorf("got output %q", w.Output)
-	}
-	cp.CopyAddress()
-	if lb.Address != "10.10.4.9" || lb.Ports.KubeAPI != 7443 || lb.Ports.ControllerJoin != config.DefaultK0sAPIPort {
-		t.Errorf("got %+v", lb)
 	}
 }
 

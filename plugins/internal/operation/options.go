@@ -16,6 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // Options are the flags and streams of all commands that change a control plane.
@@ -47,43 +48,39 @@ type Options struct {
 	// NotAwaited reports whether the command can start although a controller isn't ready yet.
 	NotAwaited func(health.Controller) bool
 
-	// K0sBinary is a local k0s executable for new hosts. It's only for commands without a cluster file.
-	K0sBinary string
+	// DataDir is k0s's data directory on hosts that aren't in a cluster file, unless k0s's service names it.
+	DataDir string
 
 	// Kubeconfigs are files that may have the cluster's admin certificate, in addition to the default ones.
 	Kubeconfigs []string
 
-	// Discovery finds the control plane if there's no cluster file. It's nil if the command requires one.
-	Discovery *DiscoveryFlags
+	// KubeFlags select a context, which may record the cluster file. KubeFlags is nil if the command requires -f.
+	KubeFlags *KubeFlags
 
-	Cluster *config.File // set by Complete
+	Cluster *config.File // set by Complete or Discover
 	// Ignored is the load balancer that Complete leaves out for ControllersOnly. Its address is empty if the file has
 	// none.
 	Ignored *config.LoadBalancer
 
-	flags     *pflag.FlagSet         // set by AddClusterFlags
-	userAPI   *kube.Cluster          // API of the cluster in the user's kubeconfig; nil if only the cluster file selects the cluster
-	discovery controlplane.Discovery // only used without a cluster file
-	found     []byte                 // generated cluster file; set by Discover if there's no other
-	warned    []string               // the cluster file's warnings that the user has seen
+	flags       *pflag.FlagSet     // set by AddClusterFlags
+	userAPI     *kube.Cluster      // see UserAPI
+	recordedFor *kubeconfigCluster // the cluster of the context that records File; nil if File is from -f
+	warned      []string           // the cluster file's warnings that the user has seen
 }
 
 // NewOptions returns the defaults.
 func NewOptions(streams genericiooptions.IOStreams) Options {
 	return Options{
 		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
-		RequestTimeout: controlplane.DefaultRequestTimeout, EditFile: true,
+		RequestTimeout: controlplane.DefaultRequestTimeout, EditFile: true, DataDir: config.DefaultDataDir,
 		NotAwaited: func(health.Controller) bool { return false },
 		flags:      new(pflag.FlagSet),
 	}
 }
 
-// UserAPI returns the API of the cluster in the user's kubeconfig, after Discover. It's nil if only the cluster file
-// selects the cluster.
+// UserAPI returns the API of the cluster in the user's kubeconfig, after SelectFile or Discover. It's nil if only the
+// cluster file selects the cluster.
 func (o *Options) UserAPI() *kube.Cluster { return o.userAPI }
-
-// Fileless reports whether there's no cluster file, so that the hosts were found through the kubeconfig.
-func (o *Options) Fileless() bool { return o.found != nil }
 
 // AddClusterFlags adds the flags that all commands have. They select the hosts, and say how to reach them.
 func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
@@ -123,16 +120,22 @@ func (o *Options) AddEditFile(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.EditFile, "edit-file", o.EditFile, "update the hosts in the cluster file")
 }
 
-// AddDiscovery adds the flags of commands that can find the hosts through the kubeconfig.
-func (o *Options) AddDiscovery(flags *pflag.FlagSet) {
-	o.Discovery = new(newDiscoveryFlags(&o.SSHFlags, &o.Kubeconfig))
-	o.Discovery.addFlags(flags)
+// AddKubeFlags adds the flags of commands that can do without -f, because the kubeconfig selects the cluster.
+func (o *Options) AddKubeFlags(flags *pflag.FlagSet) {
+	o.KubeFlags = newKubeFlags(&o.Kubeconfig)
+	o.KubeFlags.addFlags(flags)
+}
+
+// AddDataDir adds --data-dir, for commands that inspect hosts that aren't in a cluster file.
+func (o *Options) AddDataDir(flags *pflag.FlagSet) {
+	flags.StringVar(&o.DataDir, "data-dir", o.DataDir, "k0s's data directory, if neither the cluster file nor k0s's "+
+		"service names it")
 }
 
 // Selection returns how the user has selected the cluster, for suggested commands.
 func (o *Options) Selection() health.Selection {
 	names := []string{"ssh-config", "ssh-key", "ssh-port", "ssh-user"}
-	if o.Discovery != nil { // otherwise, the kubeconfig's current context may be another cluster
+	if o.KubeFlags != nil { // otherwise, the kubeconfig's current context may be another cluster
 		names = append([]string{"kubeconfig", "context", "cluster", "user", "data-dir"}, names...)
 	}
 	s := health.Selection{File: o.File, Balancers: o.LoadBalancers}
@@ -147,21 +150,13 @@ func (o *Options) Selection() health.Selection {
 // WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha-join".
 func (o *Options) WithClusterFlags(command string) string { return o.Selection().Suggest(command) }
 
-// AddK0sBinary adds the flag --k0s-binary, for commands that add hosts.
-func (o *Options) AddK0sBinary(flags *pflag.FlagSet) {
-	flags.StringVar(&o.K0sBinary, "k0s-binary", "",
-		"without -f, the k0s binary for new hosts (default: a copy from a controller)")
-}
-
-// Complete reads the cluster file, or the one that Discover generated.
+// Complete reads the cluster file.
 func (o *Options) Complete() error {
 	switch {
-	case !o.Fileless() && o.File == "":
+	case o.File == "":
 		return &cli.UsageError{Err: errors.New("no cluster file specified: use -f FILE")}
 	case o.ControllersOnly:
-		return o.completeControllers()
-	case o.Fileless():
-		return o.completeText(o.found)
+		return o.useControllers(config.LoadHosts(o.File))
 	}
 	return o.use(config.Load(o.File, o.targets(o.LoadBalancers)...))
 }
@@ -176,14 +171,9 @@ func (o *Options) use(file *config.File, err error) error {
 	return nil
 }
 
-// completeControllers reads the cluster file without its load balancer.
-func (o *Options) completeControllers() (err error) {
-	if o.Fileless() {
-		err = o.use(config.Parse(controlplane.ConfigMap, o.found))
-	} else {
-		err = o.use(config.LoadHosts(o.File))
-	}
-	if err != nil {
+// useControllers is like use, but leaves out the workers and the load balancer.
+func (o *Options) useControllers(file *config.File, err error) error {
+	if err := o.use(file, err); err != nil {
 		return err
 	}
 	o.Ignored = cmp.Or(o.Cluster.LoadBalancer, new(config.LoadBalancer))
@@ -195,6 +185,18 @@ func (o *Options) completeControllers() (err error) {
 	return nil
 }
 
+// NewSettings returns the settings for the steps.
+func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
+	return &machine.Settings{Parallel: o.Parallel, Timeout: o.Timeout, Report: reporter, Selection: o.Selection()}
+}
+
+// NewControlPlane returns the control plane of o.Cluster. The state of its controllers isn't known yet.
+func (o *Options) NewControlPlane(s *machine.Settings, connect controlplane.Connectors) *controlplane.ControlPlane {
+	cp := controlplane.New(s, o.Cluster, connect)
+	cp.Override, cp.RequestTimeout = o.Override, o.RequestTimeout
+	return cp
+}
+
 // LocalFile returns a name for a file about the cluster, such as "etcd-prod-20260701T120000Z.db".
 func (o *Options) LocalFile(prefix, suffix string, now time.Time) string {
 	name := strings.ReplaceAll(o.Cluster.Cluster.Name, "/", "-")
@@ -204,9 +206,6 @@ func (o *Options) LocalFile(prefix, suffix string, now time.Time) string {
 // Validate checks the flags.
 func (o *Options) Validate() error {
 	errs := []error{o.validateSSHFlags()}
-	if o.File != "" && o.K0sBinary != "" {
-		errs = append(errs, errors.New("--k0s-binary only works without -f: set k0sBinaryPath in the cluster file instead"))
-	}
 	for _, lb := range o.LoadBalancers {
 		if err := config.CheckLoadBalancer(lb); err != nil {
 			errs = append(errs, fmt.Errorf("--lb: %w", err))

@@ -16,13 +16,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// parse returns the options of a command that can find the hosts through the kubeconfig.
+// parse returns the options of a command that can do without -f.
 func parse(t *testing.T, args ...string) *Options {
 	t.Helper()
 	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	flags := pflag.NewFlagSet("command", pflag.ContinueOnError)
 	o.AddFlags(flags)
-	o.AddDiscovery(flags)
+	o.AddKubeFlags(flags)
+	o.AddDataDir(flags)
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
@@ -37,7 +38,11 @@ func TestWithClusterFlags(t *testing.T) {
 		"current context": {[]string{"--timeout", "1m"}, "kubectl etcd-members", ""},
 		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl etcd-members", " -f prod/cluster.yaml"},
 		"context":         {[]string{"--context=prod"}, "kubectl etcd-members", " --context prod"},
-		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha-eject cp1", " --data-dir /data"},
+		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha-eject cp1", " -f FILE --data-dir /data"},
+		"no such flag":    {[]string{"--data-dir=/data"}, "kubectl ha-join", " -f FILE"},
+		"status":          {nil, "kubectl ha-status", ""},
+		"alarms":          {nil, "kubectl etcd-members alarms", ""},
+		"disarm":          {nil, "kubectl etcd-members alarms disarm", " -f FILE"},
 		"SSH user": {[]string{"--ssh-user", "admin", "--kubeconfig", "my config", "--ssh-port", "2222"},
 			"kubectl etcd-members", " --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
 		"cluster file and context": {[]string{"--context", "it's", "-f", "c.yaml"},
@@ -57,7 +62,7 @@ func TestMessagesSelectTheSameCluster(t *testing.T) {
 	const message = "run `kubectl etcd-members remove d4 -f FILE` or `kubectl ha-recover -f FILE`, or use -f FILE"
 	for args, want := range map[string]string{
 		"-f c.yaml --lb lb1": "`kubectl etcd-members remove d4 -f c.yaml --lb lb1` or `kubectl ha-recover -f c.yaml --lb lb1`",
-		"--context prod":     "`kubectl etcd-members remove d4 --context prod` or `kubectl ha-recover -f FILE`",
+		"--context prod":     "`kubectl etcd-members remove d4 -f FILE --context prod` or `kubectl ha-recover -f FILE`",
 	} {
 		var out strings.Builder
 		o := parse(t, strings.Fields(args)...)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 )
 
 // Reconnect replaces all connections after hosts have rebooted, and waits until the API works. One of those hosts may
@@ -41,7 +42,7 @@ func (op *Operation) ignoreOwnLease() {
 func (op *Operation) connectAgain(ctx, limited context.Context) error {
 	op.disconnect()
 	op.ControlPlane = op.Options.NewControlPlane(op.Settings, op.connect)
-	op.LoadBalancer = op.Options.NewLoadBalancer(op.Settings)
+	op.LoadBalancer = loadbalancer.New(op.Settings, op.Options.Cluster.LoadBalancer)
 	op.Inspect(ctx)
 	if err := op.Settle(limited); err != nil {
 		return err

@@ -49,7 +49,6 @@ func (op *Operation) Settle(ctx context.Context) error {
 		op.LoadBalancer.Config.Ports.Konnectivity = 0
 	}
 	op.LoadBalancer.Locate(ctx, cp)
-	op.copyKubeletDirs()
 	op.ignoreWorkersInMaintenance()
 	return op.checkKubeconfig(ctx)
 }

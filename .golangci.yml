@@ -37,6 +37,9 @@ linters:
       forbid:
         - pattern: ^shell\.Trusted$
           msg: only for embedded scripts and the user's own commands; say which in a nolint comment
+        # The remaining ways in which pkg/plan could do I/O, or read the clock. See the exclusions below.
+        - pattern: ^(time\.(Now|Since|Until|Sleep|After|Tick)|fmt\.(Print|Scan).*|etcd\.SaveSnapshot|kube\.(Connect|ConnectTo|FindAdmins|WriteKubeconfig))$
+          msg: plans only depend on the state and the goal
     revive:
       rules:
         - name: exported
@@ -55,6 +58,27 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/syncer, desc: the syncer imports pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/cmd, desc: cmd imports pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/etcdclient, desc: the syncer would link gRPC}
+        plan:
+          # Plans are made without I/O. Every function of these packages that does I/O needs a context.
+          files: ["**/pkg/plan/*.go", "!$test"]
+          list-mode: strict
+          allow:
+            - bytes$
+            - cmp$
+            - errors$
+            - fmt$
+            - maps$
+            - net/netip$
+            - slices$
+            - strconv$
+            - strings$
+            - time$
+            - github.com/kubectl-ha/kubectl-ha/pkg/etcd$
+            - github.com/kubectl-ha/kubectl-ha/pkg/health$
+            - github.com/kubectl-ha/kubectl-ha/pkg/ipaddr$
+            - github.com/kubectl-ha/kubectl-ha/pkg/k0s$
+            - github.com/kubectl-ha/kubectl-ha/pkg/kube$
+            - github.com/kubectl-ha/kubectl-ha/pkg/shell$
         no-host:
           files: ["**/pkg/k0s/**", "**/pkg/etcd/**", "**/pkg/etcdclient/**", "**/pkg/haproxy/**", "**/pkg/kube/**", "**/pkg/node/**"]
           deny:
@@ -123,7 +147,7 @@ linters:
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/ha, desc: commands import plugins/internal}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers, desc: commands import plugins/internal}
-        # In plugins/internal, imports go this way: operation → syncerinstall → loadbalancer → controlplane → machine.
+        # In plugins/internal, imports go this way: execute → operation → syncerinstall → loadbalancer → controlplane → machine.
         machine:
           files: ["**/plugins/internal/machine/**"]
           deny:
@@ -148,6 +172,8 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports syncerinstall}
   exclusions:
     rules:
+      - path-except: pkg/plan/
+        text: plans only depend on the state and the goal
       - path: _test\.go
         linters: [errcheck, errorlint, forbidigo, gochecknoglobals, gocritic, ineffassign, unparam]
       # k0s still uses the deprecated Endpoints for the Service kubernetes.

@@ -17,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/haeject"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
+	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 )
@@ -25,7 +26,7 @@ import (
 func TestOnlyFileFlagsSuggestFiles(t *testing.T) {
 	t.Setenv("KUBECONFIG", filepath.Join(t.TempDir(), "none"))
 	seen := map[string]bool{}
-	for _, create := range []func(genericiooptions.IOStreams) *cobra.Command{hainit.New, hajoin.New, haeject.New, hastatus.New, habackup.New, newRecover, etcdmembers.New} {
+	for _, create := range []func(genericiooptions.IOStreams) *cobra.Command{hainit.New, hajoin.New, haeject.New, hastatus.New, habackup.New, harecover.New, etcdmembers.New} {
 		command := create(genericiooptions.NewTestIOStreamsDiscard())
 		for _, c := range append(command.Commands(), command) {
 			var path []string

@@ -43,15 +43,10 @@ func all() []plugin {
 		{"ha-eject", "eject", haeject.New},
 		{"ha-status", "status", hastatus.New},
 		{"ha-backup", "backup", habackup.New},
-		{"ha-recover", "recover", newRecover},
+		{"ha-recover", "recover", harecover.New},
 		{"ha-reset", "reset", hareset.New},
 		{"etcd-members", "etcd-members", etcdmembers.New},
 	}
-}
-
-// newRecover returns `kubectl ha-recover`, which continues a restore with the steps of ha-init.
-func newRecover(streams genericiooptions.IOStreams) *cobra.Command {
-	return harecover.New(streams, hainit.SetUp)
 }
 
 // Main runs a command and returns the exit code. The program's name selects the command: kubectl-ha_join is

@@ -93,6 +93,14 @@ func (c Connection) String() string {
 	return "no connection"
 }
 
+// ID is like String, but differs for hosts that have the same address behind different bastions.
+func (c Connection) ID() string {
+	if c.SSH != nil && c.SSH.Bastion != nil {
+		return c.String() + " via " + Connection{SSH: c.SSH.Bastion}.ID()
+	}
+	return c.String()
+}
+
 // key returns a text that's the same for all connections to the same port of the same machine.
 func (c Connection) key() string {
 	switch {

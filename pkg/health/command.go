@@ -66,16 +66,16 @@ func (d *diagnosis) unfinishedRemoval(name string) Finding {
 }
 
 func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
-	if c.Unfinished == nil || d.busy() {
+	if c.Unfinished() == nil || d.busy() {
 		return nil
 	}
-	return new(d.interrupted(c.Name, c.Unfinished.Command).detail(logged(c)))
+	return new(d.interrupted(c.Name, c.Unfinished().Command).detail(logged(c)))
 }
 
 // unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
 // steps, such as deleting a syncer that has the key for another cluster's load balancers.
 func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
-	needsBackup := func(c Controller) bool { return c.Unfinished != nil && c.Unfinished.NeedsBackup }
+	needsBackup := func(c Controller) bool { return c.Unfinished() != nil && c.Unfinished().NeedsBackup }
 	if c.SSH != nil || d.otherCluster(c) != nil || !slices.ContainsFunc(d.Controllers, needsBackup) {
 		return nil
 	}
@@ -88,14 +88,14 @@ func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
 func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	var all Record
 	for _, other := range d.Controllers {
-		if r := other.Unfinished; r != nil && r.Command == "ha-recover" {
+		if r := other.Unfinished(); r != nil && r.Command == "ha-recover" {
 			all = Record{
 				Command: r.Command, Restored: all.Restored || r.Restored, Isolated: all.Isolated || r.Isolated,
 				Joining: all.Joining || r.Joining,
 			}
 		}
 	}
-	if all.Command == "" || c.Unfinished == nil && c.CA != "" && c.API == nil {
+	if all.Command == "" || c.Unfinished() == nil && c.CA != "" && c.API == nil {
 		return nil
 	}
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
@@ -108,7 +108,7 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
 	case all.Restored && (quorum || len(d.Etcd.Members) < 2):
 		return new(f.fix(d.command("To finish the restore", "ha-init")))
-	case quorum && c.Unfinished != nil && c.Unfinished.Isolated && c.MemberID == 0:
+	case quorum && c.Unfinished() != nil && c.Unfinished().Isolated && c.MemberID == 0:
 		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)
 		return new(f.detail("The others have their quorum back. If you start k0s there, you have two control planes.").
 			fix(d.replace("To remove it", c)...))

@@ -172,7 +172,7 @@ const startTime = 2 * time.Minute
 
 // Starting reports whether k0s has just started, and may still get ready by itself.
 func (c Controller) Starting() bool {
-	return c.starts() && c.Uptime > 0 && c.Uptime < startTime && !c.Crashing && (c.API != nil || len(c.Missing) > 0)
+	return c.Starts() && c.Uptime > 0 && c.Uptime < startTime && !c.Crashing && (c.API != nil || len(c.Missing) > 0)
 }
 
 func (d *diagnosis) notRunning(c Controller) *Finding {
@@ -180,7 +180,7 @@ func (d *diagnosis) notRunning(c Controller) *Finding {
 	case c.Service == "":
 		return new(finding(ServiceMissing, Problem, c.Name, "k0s has data, but no service on "+theHosts).
 			fix(d.command("To install it again", "ha-update")))
-	case !c.starts():
+	case !c.Starts():
 		return new(stopped(c.Host, k0s.ControllerService))
 	case c.Starting() && (c.MemberID == 0 || d.Etcd.HasQuorum()): // without a quorum, it waits for the others
 		return new(finding(K0sStarting, Problem, c.Name, "k0s is still starting on "+theHosts).

@@ -185,8 +185,14 @@ func (f Finding) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Temporary reports whether the cause may disappear by itself.
-func (f Finding) Temporary() bool {
+// TemporaryError is a Finding, or the error of a Cause.
+type TemporaryError interface {
+	error
+	MayPass() bool
+}
+
+// MayPass reports whether the cause may disappear by itself.
+func (f Finding) MayPass() bool {
 	return slices.Contains([]ID{HostDown, BalancerDown, K0sStarting, CommandRunning, Upgrading}, f.ID)
 }
 

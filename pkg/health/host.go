@@ -27,7 +27,7 @@ func (d *diagnosis) checkHosts() {
 		}
 	}
 	for _, h := range d.Workers {
-		if f, found := d.workerCause(h); found && !d.isExplained(h.Node) {
+		if f, found := d.workerCause(h.Host); found && !d.isExplained(h.Node) {
 			d.findings.add(f)
 			d.explain(h.Name, h.Node)
 		}
@@ -47,7 +47,7 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 	case h.Service == "":
 		return finding(NotJoined, Warning, h.Name, "there's no worker on "+theHosts+" yet").
 			fix(d.command("To add it", "ha-init")), !d.isNew()
-	case !h.starts():
+	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
 	}
 	return Finding{}, false
@@ -164,7 +164,7 @@ func (d *diagnosis) checkRisks() {
 	}
 	for _, h := range d.Workers {
 		if h.Disabled && !d.isExplained(h.Name) {
-			d.findings.add(NotEnabled(h, k0s.WorkerService))
+			d.findings.add(NotEnabled(h.Host, k0s.WorkerService))
 		}
 	}
 	for _, h := range d.Hosts() {

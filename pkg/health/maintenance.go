@@ -100,3 +100,9 @@ func BalancersInMaintenance(s *Snapshot, addresses []string) Findings {
 	}
 	return findings
 }
+
+// WorkerOutOfService reports whether ha-update has taken the worker out of service.
+func (s *Snapshot) WorkerOutOfService(w Worker) bool {
+	n, _ := s.NodeOf(w.Host)
+	return OutOfService(n.DrainedBy)
+}

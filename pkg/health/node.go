@@ -112,3 +112,9 @@ func TooOld(nodes []kube.Node, api k0s.Version, selection Selection) Findings {
 	}
 	return findings
 }
+
+// NodeOf returns a host's Node.
+func (s *Snapshot) NodeOf(h Host) (kube.Node, bool) {
+	n := (&diagnosis{Snapshot: s}).node(h.Node)
+	return n, n.Name != ""
+}

@@ -3,6 +3,7 @@ package health
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -82,4 +83,29 @@ func firstCommand(actions []Action) string {
 		}
 	}
 	return ""
+}
+
+// Misplaced returns an error for each of these reachable controllers that doesn't match etcd's members: etcd has
+// another address for it, or has removed its member.
+func Misplaced(controllers []Controller, members []etcd.Member, selection Selection) []error {
+	var problems []error
+	for _, c := range controllers {
+		if _, found := etcd.ByAddress(members, c.Address); found {
+			continue
+		}
+		i := slices.IndexFunc(members, func(m etcd.Member) bool {
+			return strings.EqualFold(m.Name, c.Name) || c.EtcdData && c.Runs(m) // the host may have been renamed
+		})
+		switch {
+		case i >= 0:
+			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
+				"run `%s`. Otherwise, correct privateAddress in the cluster file",
+				c.ID, strings.Join(members[i].PeerURLs, ", "), c.Address, selection.Suggest("kubectl ha-update")))
+		case c.CA != "" && c.EtcdData && !c.Token: // k0s can't join with old data
+			eject := selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", c.Address))
+			problems = append(problems, fmt.Errorf("%s: found the data of an etcd member that the cluster no longer has: "+
+				"run `%s` first", c.ID, eject))
+		}
+	}
+	return problems
 }

@@ -56,7 +56,7 @@ func tryingControllers(s *Snapshot) []Controller {
 	for _, c := range s.Controllers {
 		member, isMember := c.Member(s.Etcd.Members)
 		mayVote := isMember && !member.Idle() || !s.Etcd.HasQuorum()
-		runs := c.starts() || c.Service == "deactivating"
+		runs := c.Starts() || c.Service == "deactivating"
 		hasJoined := c.EtcdData || c.Token // before k0s v1.35.5, a new member votes before it has data
 		if c.SSH == nil && hasJoined && mayVote && runs && len(lasting.About(c.Name)) == 0 {
 			trying = append(trying, c)
@@ -76,7 +76,7 @@ func mayGetQuorum(s *Snapshot, trying []Controller) bool {
 			withData++
 		}
 	}
-	isAlone := func(c Controller) bool { return c.Unfinished != nil && c.Unfinished.Isolated }
+	isAlone := func(c Controller) bool { return c.Unfinished() != nil && c.Unfinished().Isolated }
 	voters := cmp.Or(etcd.Voters(s.Etcd.Members), withData)
 	return s.Etcd.HasQuorum() || running >= etcd.Quorum(voters) || slices.ContainsFunc(trying, isAlone)
 }

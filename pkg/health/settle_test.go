@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
 func TestUnsettled(t *testing.T) {
@@ -49,7 +50,7 @@ func TestUnsettled(t *testing.T) {
 		"a recovery has started it": {func(s healthy) {
 			s.powerOff(1, 2)
 			starts(s, 0)
-			s.Controllers[0].Unfinished = &Record{Command: "ha-recover", Isolated: true}
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}, startTime},
 	} {
 		s := situation{change: c.change}.snapshot(t)

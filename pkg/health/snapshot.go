@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -19,7 +20,7 @@ type Snapshot struct {
 	Selection Selection
 
 	Controllers []Controller
-	Workers     []Host `json:",omitempty"`
+	Workers     []Worker `json:",omitempty"`
 	Etcd        etcd.State
 	Endpoint    *Endpoint    `json:",omitempty"`
 	Objects     *Objects     `json:",omitempty"`
@@ -31,7 +32,17 @@ type Snapshot struct {
 type Cause struct {
 	Kind CauseKind
 	Text string
+	// Connected says that the host accepted the connection before it stopped responding, so it may still run.
+	Connected bool `json:",omitempty"`
 }
+
+// Err returns the cause as an error. It implements TemporaryError.
+func (c Cause) Err() error { return causeError(c) }
+
+type causeError Cause
+
+func (e causeError) Error() string { return e.Text }
+func (e causeError) MayPass() bool { return e.Kind == Unreachable }
 
 // CauseKind is the kind of a Cause.
 type CauseKind string
@@ -44,6 +55,7 @@ const (
 
 // Host is the state of a controller, worker or load balancer, apart from what only one of these roles has.
 type Host struct {
+	ID     string // identifies it in a plan; see config.Connection.ID
 	Name   string // its hostname, or its address if SSH fails
 	Target string // its address for SSH, as an argument of ha-join
 	SSH    *Cause `json:",omitempty"` // if it's set, the fields below are unknown
@@ -58,20 +70,35 @@ type Host struct {
 	NeedsReboot      bool          `json:",omitempty"`
 	Version          string        // of k0s
 	Node             string        // name of its Node; empty if it has none
+	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
+	Bypasses bool `json:",omitempty"`
 }
 
-// starts reports whether k0s's service runs, or tries to start.
-func (h Host) starts() bool { return h.Service == "active" || h.Service == "activating" }
+// Starts reports whether k0s's service runs, or tries to start.
+func (h Host) Starts() bool { return h.Service == "active" || h.Service == "activating" }
 
-// Record is what an unfinished command has left on a host.
+// Installed reports whether the host has a k0s service, running or not.
+func (h Host) Installed() bool { return h.Service != "" && h.Service != "absent" }
+
+// Worker is the state of a worker in the cluster file.
+type Worker struct {
+	Host
+	Server string `json:",omitempty"` // URL of the API that its kubelet uses; empty if it hasn't joined
+	CA     string `json:",omitempty"` // fingerprint of its cluster's CA
+}
+
+// Joined reports whether the worker is known to belong to a cluster.
+func (w Worker) Joined() bool { return w.Server != "" }
+
+// Record summarizes what an unfinished command has left on a controller.
 type Record struct {
 	Command string // "ha-update" or "ha-recover"
 
 	// The other fields are for ha-recover.
-	NeedsBackup bool `json:",omitempty"` // a restore has steps left that no other command runs
-	Restored    bool `json:",omitempty"` // a restore only has the steps of ha-init left
-	Isolated    bool `json:",omitempty"` // it has become the only member of its etcd
-	Joining     bool `json:",omitempty"` // the other controllers were joining it
+	NeedsBackup bool // a restore has steps left that no other command runs
+	Restored    bool // a restore only has the steps of ha-init left
+	Isolated    bool // the controller has become the only member of its etcd
+	Joining     bool // the other controllers were joining this one
 }
 
 // Controller is the state of a controller in the cluster file, or of an etcd member that isn't in it.
@@ -91,7 +118,9 @@ type Controller struct {
 	AwaitsPeers bool       `json:",omitempty"` // that etcd has started, and waits for a quorum
 	EtcdData    bool       // it has an etcd database
 	Token       bool       // it still has a join token
-	Unfinished  *Record    `json:",omitempty"` // of a command that hasn't finished
+
+	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
+	Updating   bool            `json:",omitempty"` // it still has the previous settings of an update, for a rollback
 
 	Uptime       time.Duration // of k0s's process; 0 if it's unknown
 	LockedBy     string        // who runs a command that has locked the host
@@ -99,12 +128,15 @@ type Controller struct {
 	Performance  *etcd.Performance `json:",omitempty"`
 	Workloads    Workloads         `json:",omitzero"`
 
-	API          *Cause   `json:",omitempty"` // why its API server isn't ready
-	Konnectivity *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
-	Components   []string // that it should run, besides etcd and the API server
-	Missing      []string // those of them that don't run
-	Crashing     bool     // k0s or one of its components keeps ending
-	LastError    string   // in k0s's log; only known if something doesn't work
+	Running        bool     `json:",omitempty"` // `k0s status` responds; only observed for plans, because it's slow
+	RunningVersion string   `json:",omitempty"` // from `k0s status`; the binary may have been replaced since k0s started
+	StalePeers     bool     `json:",omitempty"` // its k0s.yaml doesn't list the other controllers as unicast peers
+	API            *Cause   `json:",omitempty"` // why its API server isn't ready
+	Konnectivity   *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
+	Components     []string // that it should run, besides etcd and the API server
+	Missing        []string // those of them that don't run
+	Crashing       bool     // k0s or one of its components keeps ending
+	LastError      string   // in k0s's log; only known if something doesn't work
 }
 
 // Member returns the controller's etcd member. If the controller has moved, the member has another address.
@@ -122,6 +154,61 @@ func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {
 	return etcd.Member{}, false
 }
 
+// Runs reports whether the etcd member is the controller's, by the member's ID or address. Unlike Member, it doesn't go
+// by the name, which a reinstalled host shares with the member that it has left behind.
+func (c Controller) Runs(member etcd.Member) bool {
+	return c.ownID() != 0 && c.ownID() == member.ID || c.Address.IsValid() && member.HasAddress(c.Address)
+}
+
+// ownID returns the ID of the controller's member, from etcd or its files. It's 0 if neither has one.
+func (c Controller) ownID() uint64 {
+	if c.MemberID == 0 && c.Stored != nil {
+		return c.Stored.Status.ID
+	}
+	return c.MemberID
+}
+
+// MovedFrom returns the previous address of the controller that has this member's data, or an invalid one if the
+// address hasn't changed. The previous address is in etcd's member list, in k0s.yaml, or in the checkpoint of a move.
+func (c Controller) MovedFrom(member etcd.Member) netip.Addr {
+	if member.Idle() {
+		return netip.Addr{}
+	}
+	candidates := []string{member.PeerHost()}
+	if !slices.Contains(c.Addresses, c.PeerAddress) { // otherwise, it's a wrong setting like any other
+		candidates = append(candidates, c.PeerAddress.String())
+	}
+	if c.Checkpoint != nil {
+		candidates = append(candidates, c.Checkpoint.MovedFrom)
+	}
+	for _, text := range candidates {
+		if from, err := ipaddr.Parse(text); err == nil && from.Unmap() != c.Address {
+			return from.Unmap()
+		}
+	}
+	return netip.Addr{}
+}
+
+// Unfinished returns the command that hasn't finished on the controller, or nil.
+func (c Controller) Unfinished() *Record {
+	switch checkpoint := c.Checkpoint; {
+	case checkpoint.NeedsBackup():
+		return &Record{Command: "ha-recover", NeedsBackup: true}
+	case checkpoint != nil && checkpoint.Backup != nil:
+		return &Record{Command: "ha-recover", Restored: true}
+	case checkpoint != nil && checkpoint.MovedFrom != "":
+		return &Record{Command: "ha-update"}
+	case checkpoint != nil && (checkpoint.Unchanged || checkpoint.Isolated || len(checkpoint.Joining) > 0):
+		return &Record{Command: "ha-recover", Isolated: checkpoint.Isolated, Joining: len(checkpoint.Joining) > 0}
+	case c.Updating:
+		return &Record{Command: "ha-update"}
+	}
+	return nil
+}
+
+// LogCommand returns the command that shows k0s's log on the controller.
+func (c Controller) LogCommand() string { return k0s.LogCommand(c.InitSystem, k0s.ControllerService) }
+
 // Serving reports whether the controller's API server is ready. If SSH fails, it only has to respond.
 func (c Controller) Serving() bool { return c.Serves || c.SSH == nil && c.CA != "" && c.API == nil }
 
@@ -129,6 +216,8 @@ func (c Controller) Serving() bool { return c.Serves || c.SSH == nil && c.CA != 
 type Endpoint struct {
 	URL   string // of the API for clients; empty if they connect to a single controller
 	Reach *Cause `json:",omitempty"` // why the API doesn't respond there
+	// Unicast says that k0s's own load balancing needs the addresses of all controllers in each k0s.yaml.
+	Unicast bool `json:",omitempty"`
 
 	Balancers      []LoadBalancer  `json:",omitempty"`
 	VirtualAddress *VirtualAddress `json:",omitempty"`
@@ -228,7 +317,10 @@ func (s *Snapshot) Hosts() []Host {
 			hosts = append(hosts, b.Host)
 		}
 	}
-	return append(hosts, s.Workers...)
+	for _, w := range s.Workers {
+		hosts = append(hosts, w.Host)
+	}
+	return hosts
 }
 
 // Now returns when the snapshot was taken, on the median clock of the controllers.

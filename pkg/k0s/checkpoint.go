@@ -26,6 +26,8 @@ type Checkpoint struct {
 	Backup []byte `json:"backup,omitempty"`
 	// Restoring is set until a restore has run the steps that need the backup. After those, ha-init can finish it.
 	Restoring bool `json:"restoring,omitempty"`
+	// Restored is when the run began that finished those steps.
+	Restored time.Time `json:"restored,omitzero"`
 	// OutOfService has the SSH addresses of the workers that were out of service when a restore began.
 	OutOfService []string `json:"outOfService,omitempty"`
 
@@ -41,7 +43,8 @@ type Checkpoint struct {
 	Joining     []string      `json:"joining,omitempty"`     // SSH addresses of the controllers that still have to join
 
 	// Unchanged is set if etcd hasn't added anything to its log since the command that left the checkpoint.
-	Unchanged bool `json:"-"`
+	// Instance.Checkpoint finds that out, and ignores the value in the file.
+	Unchanged bool `json:"unchanged,omitempty"`
 }
 
 // NeedsBackup reports whether the checkpoint is from a restore that only the same command can finish. If the user has started
@@ -123,10 +126,11 @@ func (n *Instance) Checkpoint(ctx context.Context, cluster string) (*Checkpoint,
 		return nil, fmt.Errorf("looking for an interrupted recovery: %w", err)
 	}
 	text, state, _ := strings.Cut(out, "\n")
-	checkpoint := &Checkpoint{Unchanged: strings.TrimSpace(state) == "unchanged"}
+	checkpoint := new(Checkpoint)
 	if valid := json.Unmarshal([]byte(text), checkpoint) == nil; !valid || checkpoint.Cluster != cluster {
 		return nil, nil
 	}
+	checkpoint.Unchanged = strings.TrimSpace(state) == "unchanged"
 	return checkpoint, nil
 }
 

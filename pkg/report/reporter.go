@@ -22,6 +22,8 @@ type Options struct {
 
 // Reporter shows the progress of a list of steps. It implements step.Observer, and is safe for concurrent use.
 type Reporter struct {
+	warned sync.Map // the texts of the warnings so far
+
 	mu     sync.Mutex
 	asking sync.Mutex // held during a prompt, instead of mu, so that the steps can continue
 	out    io.Writer
@@ -126,8 +128,12 @@ func (r *Reporter) StepUndone(s step.Step, err error) {
 	r.send(e)
 }
 
-// Warn shows a warning.
-func (r *Reporter) Warn(text string) { r.send(event{Kind: warning, Text: text}) }
+// Warn shows a warning, unless it has already shown the same one. Commands look at the hosts several times.
+func (r *Reporter) Warn(text string) {
+	if _, shown := r.warned.LoadOrStore(text, true); !shown {
+		r.send(event{Kind: warning, Text: text})
+	}
+}
 
 // Info shows a message.
 func (r *Reporter) Info(text string) { r.send(event{Kind: info, Text: text}) }

@@ -59,10 +59,36 @@ type Observer interface {
 	StepUndone(s Step, err error)
 }
 
+// Numbered is an Observer for a list of steps that's a part of a longer one.
+type Numbered struct {
+	Observer
+	Before, After int // numbers of steps in the other parts
+}
+
+// StepStarted implements Observer.
+func (n Numbered) StepStarted(index, total int, s Step) {
+	n.Observer.StepStarted(n.Before+index, n.Before+total+n.After, s)
+}
+
+// StepSkipped implements Observer.
+func (n Numbered) StepSkipped(index, total int, s Step, reason string) {
+	n.Observer.StepSkipped(n.Before+index, n.Before+total+n.After, s, reason)
+}
+
+// StepDone implements Observer.
+func (n Numbered) StepDone(index, total int, s Step, elapsed time.Duration) {
+	n.Observer.StepDone(n.Before+index, n.Before+total+n.After, s, elapsed)
+}
+
+// StepFailed implements Observer.
+func (n Numbered) StepFailed(index, total int, s Step, elapsed time.Duration, err error) {
+	n.Observer.StepFailed(n.Before+index, n.Before+total+n.After, s, elapsed, err)
+}
+
 // Result summarizes a run.
 type Result struct {
-	Changed int // steps that ran, except read-only ones
-	Skipped int
+	Changed int           // steps that ran, except read-only ones
+	Steps   int           // that ran or were skipped
 	Elapsed time.Duration // since the command started; set by the caller of Run
 }
 
@@ -78,7 +104,7 @@ func (r Result) String() string {
 // error that names the failed step. Undo also runs if ctx was canceled.
 func Run(ctx context.Context, steps []Step, observer Observer) (Result, error) {
 	signal.Ignore(syscall.SIGPIPE) // otherwise, a closed output would kill the process in the middle of a step
-	var result Result
+	result := Result{Steps: len(steps)}
 	var undo []Step
 	for i, s := range steps {
 		start := time.Now()
@@ -89,7 +115,6 @@ func Run(ctx context.Context, steps []Step, observer Observer) (Result, error) {
 		}
 		if err == nil && reason != "" {
 			observer.StepSkipped(i, len(steps), s, reason)
-			result.Skipped++
 			continue
 		}
 		if err == nil {

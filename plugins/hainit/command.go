@@ -1,5 +1,5 @@
 // Package hainit implements `kubectl ha-init`. It turns new hosts, or a single controller, into a highly available
-// control plane behind HAProxy. The steps are in steps.go.
+// control plane behind HAProxy. Its plan is in pkg/plan/init.go.
 package hainit
 
 import (

@@ -142,14 +142,14 @@ func TestSummary(t *testing.T) {
 		t.Fatal(err)
 	}
 	o.File = "cluster.yaml"
-	done := step.Result{Changed: 2, Skipped: 14, Elapsed: time.Minute}
+	done := step.Result{Changed: 2, Elapsed: time.Minute}
 	var all strings.Builder
 	for _, c := range []struct {
 		title  string
 		result step.Result
 		change func(o *Options)
 	}{
-		{"nothing to do", step.Result{Skipped: 16}, func(*Options) {}},
+		{"nothing to do", step.Result{Steps: 3}, func(*Options) {}},
 		{"a kubeconfig of its own", done, func(*Options) {}},
 		{"no kubeconfig", done, func(o *Options) { o.WriteKubeconfig = "" }},
 		{"the user's kubeconfig", done, func(o *Options) { o.MergeKubeconfig = true }},

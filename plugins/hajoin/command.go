@@ -1,5 +1,5 @@
-// Package hajoin implements `kubectl ha-join`. It adds controllers and workers to a running cluster. The steps are in
-// operation.JoinSteps, because `kubectl ha-eject --replace-with` runs them, too.
+// Package hajoin implements `kubectl ha-join`. It adds controllers and workers to a running cluster. Its plan is in
+// pkg/plan/join.go.
 package hajoin
 
 import (

@@ -4,13 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // Options are the command's arguments and flags.
@@ -78,8 +85,30 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Admit(ctx); err != nil {
-		return err
+	var goal plan.Join
+	for _, h := range o.growth.Wanted {
+		goal.Hosts = append(goal.Hosts, h.Conn.ID())
 	}
-	return op.Grow(ctx, o.growth, o.entries)
+	return execute.New(op, execute.Inputs{Entries: o.entries}).Run(ctx, execute.Command{
+		Goal:    goal,
+		Summary: func(out io.Writer, p plan.Plan, result step.Result) { summary(out, op, p, result) },
+	})
+}
+
+// summary prints the outcome, and what to do next.
+func summary(out io.Writer, op *operation.Operation, p plan.Plan, result step.Result) {
+	fmt.Fprintf(out, "%s.\n", result)
+	controllers, _ := plan.Find[plan.JoinControllers](p)
+	names := plan.Names(controllers.Hosts)
+	for _, m := range machine.FilterNew(op.Workers) {
+		names = append(names, m.Name())
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
+	}
+	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
+	if op.LoadBalancer.Config.Syncer.Enabled && len(syncerinstall.NewPodWorkers(op.Hosts())) > 0 {
+		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n", op.Options.WithClusterFlags("kubectl ha-init"))
+	}
+	fmt.Fprintf(out, "To check the cluster, run: %s\n", op.Options.WithClusterFlags("kubectl ha-status"))
 }

@@ -1,10 +1,8 @@
 // Package harecover implements `kubectl ha-recover`. It makes a control plane work again after etcd has lost its
-// quorum, or restores a backup. The steps are in steps.go and restore_steps.go.
+// quorum, or restores a backup. Its plans are in pkg/plan/recover.go and restore.go.
 package harecover
 
 import (
-	"context"
-
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
@@ -42,12 +40,9 @@ const example = `  # Recover from the loss of two of three controllers
   age -d -i key.txt prod.age |
     kubectl ha-recover -f cluster.yaml --from-backup - --replace-cluster prod`
 
-// SetUp checks the hosts of an operation, and runs the steps of ha-init on them.
-type SetUp func(ctx context.Context, op *operation.Operation) error
-
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
-func New(streams genericiooptions.IOStreams, setUp SetUp) *cobra.Command {
-	o := newOptions(streams, setUp)
+func New(streams genericiooptions.IOStreams) *cobra.Command {
+	o := newOptions(streams)
 	command := &cobra.Command{
 		Use:           "kubectl-ha_recover -f FILE",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},

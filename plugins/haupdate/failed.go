@@ -17,7 +17,7 @@ import (
 // failedControllers returns the controllers on which k0s fails in a way that its settings or a restart can repair.
 func failedControllers(s *health.Snapshot) []string {
 	var names []string
-	if slices.ContainsFunc(s.Controllers, func(c health.Controller) bool { return c.Unfinished != nil }) {
+	if slices.ContainsFunc(s.Controllers, func(c health.Controller) bool { return c.Unfinished() != nil }) {
 		return nil // they may fail because of that command, and the settings in the file may be its problem
 	}
 	findings := health.Diagnose(s).Findings.Of(health.Problem)

@@ -21,7 +21,7 @@ import (
 func checkCluster(ctx context.Context, op *operation.Operation) []error {
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	lb.TolerateFailed(ctx)
-	updating := func(m *controlplane.Controller) bool { return m.Seen.Unfinished != nil }
+	updating := func(m *controlplane.Controller) bool { return m.Seen.Unfinished() != nil }
 	if obstacles := health.Obstacles(op.Snapshot, "ha-update"); len(obstacles) > 0 {
 		return obstacles.Errors()
 	}
@@ -29,7 +29,7 @@ func checkCluster(ctx context.Context, op *operation.Operation) []error {
 		operation.CheckWorkers(ctx, cp, op.Workers))
 	for _, m := range machine.Filter(cp.Controllers(), updating) {
 		problems = append(problems, fmt.Errorf("kubectl %s hasn't finished on %s: run it again first",
-			m.Seen.Unfinished.Command, m.Name()))
+			m.Seen.Unfinished().Command, m.Name()))
 	}
 	return problems
 }
@@ -131,5 +131,5 @@ func (o *Options) endMaintenance(ctx context.Context, op *operation.Operation) e
 
 // isRecovering reports whether starting k0s on any controller could create a second control plane.
 func isRecovering(m *controlplane.Controller) bool {
-	return m.Seen.Unfinished != nil && m.Seen.Unfinished.Command == "ha-recover"
+	return m.Seen.Unfinished() != nil && m.Seen.Unfinished().Command == "ha-recover"
 }

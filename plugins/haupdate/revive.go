@@ -13,7 +13,7 @@ import (
 // control plane can't tolerate a failure. The update then repeats its work.
 func reviveAPI(cp *controlplane.ControlPlane) *repair {
 	interrupted := machine.Filter(cp.Controllers(), func(m *controlplane.Controller) bool {
-		return m.Seen.Unfinished != nil && m.Seen.Unfinished.Command == "ha-update"
+		return m.Seen.Unfinished() != nil && m.Seen.Unfinished().Command == "ha-update"
 	})
 	if len(interrupted) == 0 || cp.Seed.Seen.Serving() {
 		return nil

@@ -82,8 +82,8 @@ func temporary(err error) bool {
 	switch e := err.(type) { //nolint:errorlint // it looks at every error in the tree
 	case *host.UnreachableError, *host.LockedError, *kube.OperationHeldError, *kube.OutdatedError:
 		return true
-	case health.Finding:
-		return e.Temporary()
+	case health.TemporaryError:
+		return e.MayPass()
 	case interface{ Unwrap() error }:
 		return temporary(e.Unwrap())
 	case interface{ Unwrap() []error }:

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -76,86 +75,54 @@ func (cp *ControlPlane) NoQuorum(s *health.Snapshot) []error {
 	return health.NoQuorum(s)
 }
 
-// Check returns the reasons why ha-init can't change a running control plane now. It also finds out which controllers
-// are members. If k0s isn't running on the seed, it does nothing.
-func (cp *ControlPlane) Check(s *health.Snapshot) []error {
-	if !cp.Existed() || !cp.Seed.Running() {
-		return nil
-	}
-	members, problems := cp.Members(s)
-	if len(problems) > 0 {
-		return problems
-	}
-	problems = append(cp.CompareMembers(members), cp.checkUnlisted(s, members)...)
-	if len(cp.nonVoters()) == 0 || len(problems) > 0 {
-		return problems
-	}
-	// This run completes the joins of controllers in the file, so these members aren't a problem.
-	others := slices.DeleteFunc(slices.Clone(members), func(member etcd.Member) bool {
-		m := cp.controllerAt(member)
-		return m != nil && !m.Voter
-	})
-	err := errors.Join(s.Objects.CheckUpgrade(), etcd.CanAdd(others, s.Etcd.AlarmTexts()))
-	return append(cp.checkPeers(), machine.Problems(err)...)
-}
-
 // nonVoters returns the controllers that still have to join.
 func (cp *ControlPlane) nonVoters() []*Controller {
 	return machine.Filter(cp.Controllers(), func(m *Controller) bool { return !m.Voter })
 }
 
-// MarkVoters sets Controller.Voter.
+// MarkVoters sets Controller.Voter and Machine.ControllerVersion.
 func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
 	for _, m := range cp.Controllers() {
 		member, found := etcd.ByAddress(members, m.Address)
 		m.Voter = found && !member.Idle()
-	}
-}
-
-// CompareMembers compares etcd's members with the controllers in the file. It sets Controller.Voter and cp.Unlisted,
-// and returns an error for each host that doesn't match its etcd member.
-func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
-	var problems []error
-	cp.MarkVoters(members)
-	for _, m := range cp.Controllers() {
-		_, found := etcd.ByAddress(members, m.Address)
 		if m.Voter && m.Running() && m.CA == cp.Seed.CA {
 			m.ControllerVersion = m.Status().Version
 		}
-		other, known := memberNamed(members, m.Name())
-		if !found && !known && m.EtcdData {
-			other, known = etcd.State{Members: members}.Member(m.member) // the host was renamed
-		}
-		switch {
-		case found:
-		case known:
-			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
-				"run `%s`. Otherwise, correct privateAddress in the cluster file",
-				m.Conn.Name(), strings.Join(other.PeerURLs, ", "), m.Address, cp.Selection.Suggest("kubectl ha-update")))
-		case m != cp.Seed && m.BelongsToCluster() && m.EtcdData && !m.leftover: // k0s can't join with old data
-			eject := cp.Selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", m.Address))
-			problems = append(problems, fmt.Errorf("%s: found data in %s of an etcd member that the cluster no longer has: run "+
-				"`%s` first", m.Conn.Name(), m.Entry.DataDirOrDefault(), eject))
-		}
 	}
-	if len(problems) > 0 || len(cp.Problems()) > 0 {
+}
+
+// CompareMembers returns an error for each controller that doesn't match its etcd member. It also calls SetMembers.
+func (cp *ControlPlane) CompareMembers(members []etcd.Member) []error {
+	cp.MarkVoters(members)
+	var observed []health.Controller
+	for _, m := range cp.Controllers() {
+		observed = append(observed, m.Seen)
+	}
+	if problems := health.Misplaced(observed, members, cp.Selection); len(problems) > 0 || len(cp.Problems()) > 0 {
 		return problems // otherwise, unreachable controllers would look like members that aren't in the file
 	}
-	cp.known = true
-	cp.Unlisted = nil
+	return machine.Problems(cp.SetMembers(members))
+}
+
+// SetMembers tells the steps which controllers are voters, and which members they don't work on. It returns an error
+// for each such member whose address is unknown.
+func (cp *ControlPlane) SetMembers(members []etcd.Member) error {
+	cp.MarkVoters(members)
+	cp.known, cp.Unlisted = true, nil
+	var errs []error
 	for _, member := range members {
 		if cp.controllerAt(member) != nil || member.Idle() {
 			continue
 		}
 		address, err := peerAddress(member)
 		if err != nil {
-			problems = append(problems, err)
+			errs = append(errs, err)
 			continue
 		}
 		cp.Unlisted = append(cp.Unlisted, haproxy.BackendServer{Name: strings.ToLower(member.Name), Address: address,
 			Active: true})
 	}
-	return problems
+	return errors.Join(errs...)
 }
 
 // checkUnlisted returns why members that steps don't work on don't serve clients. They keep receiving traffic, and
@@ -198,14 +165,6 @@ func (cp *ControlPlane) controllerAt(member etcd.Member) *Controller {
 		}
 	}
 	return nil
-}
-
-func memberNamed(members []etcd.Member, name string) (etcd.Member, bool) {
-	i := slices.IndexFunc(members, func(m etcd.Member) bool { return strings.EqualFold(m.Name, name) })
-	if i < 0 {
-		return etcd.Member{}, false
-	}
-	return members[i], true
 }
 
 // memberOf returns the host's entry in etcd's member list, or errNoMember.

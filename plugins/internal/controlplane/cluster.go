@@ -149,21 +149,3 @@ func (cp *ControlPlane) CheckServerOf(ctx context.Context, worker *machine.Machi
 func (cp *ControlPlane) IsAt(address string, lb *config.LoadBalancer) bool {
 	return config.SameAddress(address, lb.Address) || lb.HasHost(address) || cp.HasAddress(address)
 }
-
-// EndRecovery deletes the checkpoints of a recovery or restore. Call it once all controllers work, because then there's
-// nothing left to continue. It also lets k0s start at boot again. Errors are only warnings, because such checkpoints are
-// void.
-func (cp *ControlPlane) EndRecovery(ctx context.Context) {
-	err := machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
-		if m.Checkpoint == nil {
-			return nil
-		}
-		if err := m.Conn.Service(k0s.ControllerService).Enable(ctx); err != nil {
-			return err
-		}
-		return m.K0s.DeleteCheckpoint(ctx)
-	})
-	if err != nil {
-		cp.Report.Warn(fmt.Sprintf("%v: run `%s`", err, cp.Selection.Suggest("kubectl ha-init")))
-	}
-}

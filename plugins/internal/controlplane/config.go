@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // sharedConfig returns the running cluster's configuration, because all controllers need the same settings. For a new
@@ -73,25 +74,21 @@ func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config
 	return object, changes
 }
 
-// MissingExternalAddress returns the existing members that don't have the load balancer's address as externalAddress:
-// it isn't in their k0s.yaml, or k0s wasn't restarted after the change. Controllers that haven't joined get the address
-// when they join.
+// MissingExternalAddress returns the existing members that don't have the load balancer's address as externalAddress.
+// Controllers that haven't joined get the address when they join.
 func (cp *ControlPlane) MissingExternalAddress() []*Controller {
-	address := cp.File.LoadBalancer.Address
-	if cp.File.LoadBalancer.Internal() {
-		return nil
+	return machine.Filter(cp.Controllers(), func(m *Controller) bool { return cp.isMember(m) && cp.bypasses(m) })
+}
+
+// bypasses reports whether the load balancer's address isn't in a controller's k0s.yaml, or k0s wasn't restarted after
+// the change.
+func (cp *ControlPlane) bypasses(m *Controller) bool {
+	lb := cp.File.LoadBalancer
+	if m.New || lb.Internal() {
+		return false
 	}
-	var hosts []*Controller
-	for _, m := range cp.Controllers() {
-		if m.New || !cp.isMember(m) {
-			continue
-		}
-		if !config.SameAddress(m.Config.ExternalAddress(), address) ||
-			m.Running() && !config.SameAddress(m.Status().ExternalAddress(), address) {
-			hosts = append(hosts, m)
-		}
-	}
-	return hosts
+	return !config.SameAddress(m.Config.ExternalAddress(), lb.Address) ||
+		m.Running() && !config.SameAddress(m.Status().ExternalAddress(), lb.Address)
 }
 
 // checkRunningConfig returns the reasons why the running control plane doesn't work with this load balancer.
@@ -133,11 +130,6 @@ func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile st
 		return err
 	}
 	return m.InstallService(ctx, tokenFile, flags...)
-}
-
-// MarkRestored makes a host count as an existing member of the cluster with this CA fingerprint and k0s.yaml.
-func (m *Controller) MarkRestored(ca string, object config.Object) {
-	m.CA, m.Config, m.EtcdData = ca, object, true
 }
 
 // InstallRestored installs the k0s service on a host with restored data of a control plane. If that had dynamic

@@ -94,6 +94,7 @@ func askAll(ctx context.Context, questions ...func(context.Context) error) error
 func (m *Controller) readConfig(ctx context.Context) error {
 	data, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
 	if errors.Is(err, fs.ErrNotExist) {
+		m.Config, m.configErr = nil, nil
 		return nil
 	}
 	if err == nil { // k0s keeps running if the file is invalid

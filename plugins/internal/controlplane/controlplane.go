@@ -107,7 +107,37 @@ func (cp *ControlPlane) Inspect(ctx context.Context) {
 // Refresh inspects the reachable controllers again, over the same connections.
 func (cp *ControlPlane) Refresh(ctx context.Context) {
 	_ = machine.Each(ctx, cp.Inspected(), cp.Parallel, func(ctx context.Context, m *Controller) error {
-		m.inspect(ctx, func(context.Context, config.Connection) (machine.Conn, error) { return m.Conn, nil })
+		m.inspect(ctx, m.SameConn)
+		return nil
+	})
+}
+
+// Find returns the controller with this health.Host.ID, or nil.
+func (cp *ControlPlane) Find(id string) *Controller {
+	all := cp.all()
+	if i := slices.IndexFunc(all, func(m *Controller) bool { return m.Entry.Conn.ID() == id }); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// IncludeAll makes steps work on all controllers again, and forgets which of them are members.
+func (cp *ControlPlane) IncludeAll() {
+	cp.known, cp.Unlisted = false, nil
+	for _, m := range cp.all() {
+		m.Part, m.Voter, m.ControllerVersion = machine.Included, false, ""
+	}
+}
+
+// Retry connects again to the controllers in the file that didn't respond, because they may have booted since.
+func (cp *ControlPlane) Retry(ctx context.Context, connect machine.ConnectFunc) {
+	silent := machine.Filter(cp.Unreachable(), func(m *Controller) bool { return m.Conn == nil })
+	_ = machine.Each(ctx, silent, 0, func(ctx context.Context, m *Controller) error {
+		before := m.Problem
+		m.inspect(ctx, connect)
+		if _, stillSilent := errors.AsType[*host.UnreachableError](m.Problem); stillSilent {
+			m.Problem = before // this attempt had less time
+		}
 		return nil
 	})
 }

@@ -15,40 +15,38 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Join joins the controllers that aren't members yet.
-func Join(title string, cp *ControlPlane) step.Step {
+// Join makes ready members of these controllers. It starts those that already are members.
+func Join(cp *ControlPlane, hosts []*Controller) step.Step {
 	return step.Step{
-		ID:    "join",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
-			if len(cp.joining(ctx)) == 0 {
+			if len(cp.joining(ctx, hosts)) == 0 {
 				return fmt.Sprintf("all %d controllers have joined", len(cp.Controllers())), nil
 			}
 			return "", nil
 		},
-		Detail: cp.detailJoin,
-		Run:    cp.join,
+		Detail: func(ctx context.Context) ([]string, error) { return cp.detailJoin(ctx, hosts) },
+		Run:    func(ctx context.Context) error { return cp.join(ctx, cp.joining(ctx, hosts)) },
 	}
 }
 
 // joining returns the controllers that aren't ready members yet.
-func (cp *ControlPlane) joining(ctx context.Context) []*Controller {
+func (cp *ControlPlane) joining(ctx context.Context, hosts []*Controller) []*Controller {
 	var ready sync.Map
-	_ = machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *Controller) error {
+	_ = machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m != cp.Seed && m.Voter && m.Running() && m.Ready(ctx) == nil {
 			ready.Store(m, true)
 		}
 		return nil
 	})
-	return slices.DeleteFunc(cp.Controllers(), func(m *Controller) bool {
+	return slices.DeleteFunc(slices.Clone(hosts), func(m *Controller) bool {
 		_, isReady := ready.Load(m)
 		return isReady || m == cp.Seed
 	})
 }
 
-func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
+func (cp *ControlPlane) detailJoin(ctx context.Context, hosts []*Controller) ([]string, error) {
 	var lines []string
-	for _, m := range cp.joining(ctx) {
+	for _, m := range cp.joining(ctx, hosts) {
 		if cp.isMember(m) {
 			lines = append(lines, m.Name()+": start k0s")
 			continue
@@ -65,8 +63,7 @@ func (cp *ControlPlane) detailJoin(ctx context.Context) ([]string, error) {
 
 // join adds the controllers one after another, because etcd allows only one learner at a time. To save time, it starts
 // a host as soon as the previous one is a voter, before that one's API server is ready.
-func (cp *ControlPlane) join(ctx context.Context) error {
-	hosts := cp.joining(ctx)
+func (cp *ControlPlane) join(ctx context.Context, hosts []*Controller) error {
 	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() &&
 		k0s.JoinsAsVoter(cp.Version()) {
 		cp.Report.Warn("with this version of k0s, the API pauses for a few seconds while the second controller joins")

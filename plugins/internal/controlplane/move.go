@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/util/cert"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -34,24 +35,14 @@ func (m *Controller) StoredView(ctx context.Context) (etcd.View, error) {
 	return view, err
 }
 
-// Moved reports whether the member with the host's data has another address in the list, in k0s.yaml, or in the checkpoint of
-// an interrupted move. It goes by the member's ID, because a host can get the previous address of another one.
+// Moved reports whether the member with the host's data has another address than the host. It goes by the member's ID,
+// because a host can get the previous address of another one.
 func (m *Controller) Moved(id uint64, members []etcd.Member) (Move, bool) {
-	member, found := etcd.State{Members: members}.Member(id)
-	if !found || member.Idle() {
-		return Move{}, false
-	}
-	previous := []string{member.PeerHost()}
-	if configured, _ := ipaddr.Parse(m.Config.PeerAddress()); !slices.Contains(m.Facts.Addresses, configured) {
-		previous = append(previous, m.Config.PeerAddress()) // otherwise, it's a wrong setting like any other
-	}
-	if m.Checkpoint != nil {
-		previous = append(previous, m.Checkpoint.MovedFrom)
-	}
-	for _, text := range previous {
-		if from, err := ipaddr.Parse(text); err == nil && from.Unmap() != m.Address {
-			return Move{Controller: m, Member: member, From: from.Unmap()}, true
-		}
+	member, _ := etcd.State{Members: members}.Member(id)
+	now := health.Controller{Host: m.Observed(), Address: m.Address, Checkpoint: m.Checkpoint}
+	now.PeerAddress, _ = ipaddr.Parse(m.Config.PeerAddress())
+	if from := now.MovedFrom(member); from.IsValid() {
+		return Move{Controller: m, Member: member, From: from}, true
 	}
 	return Move{}, false
 }

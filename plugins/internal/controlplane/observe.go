@@ -61,7 +61,9 @@ func (cp *ControlPlane) Observe(ctx context.Context, use func(*kube.Cluster)) *h
 		return nil
 	})
 	for _, m := range cp.involved() {
-		s.Controllers = append(s.Controllers, m.Seen)
+		if m.Seen.Listed || m.Inspected || slices.ContainsFunc(s.Etcd.Members, m.Runs) { // otherwise, it was removed since
+			s.Controllers = append(s.Controllers, m.Seen)
+		}
 	}
 	return s
 }
@@ -126,25 +128,8 @@ func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))
 	c.Uptime, c.LockedBy, c.Certificates = state.Uptime, state.LockedBy, state.Certificates
-	c.Disk, c.Unfinished = cmp.Or(state.Disk, c.Disk), recordOf(m.Checkpoint, state.Updating)
+	c.Disk, c.Checkpoint, c.Updating = cmp.Or(state.Disk, c.Disk), m.Checkpoint, state.Updating
 	return c
-}
-
-// recordOf returns the command that hasn't finished on a host, or nil.
-func recordOf(checkpoint *k0s.Checkpoint, updating bool) *health.Record {
-	switch {
-	case checkpoint.NeedsBackup():
-		return &health.Record{Command: "ha-recover", NeedsBackup: true}
-	case checkpoint != nil && checkpoint.Backup != nil:
-		return &health.Record{Command: "ha-recover", Restored: true}
-	case checkpoint != nil && checkpoint.MovedFrom != "":
-		return &health.Record{Command: "ha-update"}
-	case checkpoint != nil && (checkpoint.Unchanged || checkpoint.Isolated || len(checkpoint.Joining) > 0):
-		return &health.Record{Command: "ha-recover", Isolated: checkpoint.Isolated, Joining: len(checkpoint.Joining) > 0}
-	case updating:
-		return &health.Record{Command: "ha-update"}
-	}
-	return nil
 }
 
 func (cp *ControlPlane) observeAPI(ctx context.Context, m *Controller,
@@ -281,4 +266,19 @@ func (cp *ControlPlane) Clients(ctx context.Context) map[uint64]Etcd {
 		}
 	}
 	return clients
+}
+
+// Complete adds the facts to the latest snapshot that only plans need. Call it after ChooseSeed.
+func (cp *ControlPlane) Complete(s *health.Snapshot) {
+	stalePeers := cp.withOldPeers()
+	for i := range s.Controllers {
+		c := &s.Controllers[i]
+		if m := cp.Find(c.ID); c.Listed && m.Inspected {
+			c.Running, c.Bypasses, c.StalePeers = m.Running(), cp.bypasses(m), slices.Contains(stalePeers, m)
+			if c.Running {
+				c.RunningVersion = m.Status().Version
+			}
+		}
+	}
+	s.Endpoint.Unicast = cp.File.LoadBalancer.CPLB && cp.sharedConfig().Unicast()
 }

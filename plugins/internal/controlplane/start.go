@@ -8,72 +8,40 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Start starts the seed, which the others join. In an existing control plane, it starts all stopped members. AwaitAPI
-// has to follow.
-func Start(title string, cp *ControlPlane) step.Step {
-	return step.Step{
-		ID:    "start-first",
-		Title: title,
-		Skip:  step.SkipIfNone(cp.stopped, "already running"),
-		Detail: func(ctx context.Context) ([]string, error) {
-			if !cp.Existed() {
-				return cp.Seed.DetailConfig(ctx, cp.newConfig(cp.Seed), "write k0s.yaml, install and start k0s")
-			}
-			var lines []string
-			for _, m := range cp.stopped() {
-				lines = append(lines, m.Name()+": start k0s")
-			}
-			return lines, nil
-		},
-		Run: cp.start,
-	}
-}
-
-// stopped lists the members on which k0s isn't running. etcd may need all of them for its quorum.
-func (cp *ControlPlane) stopped() []*Controller {
-	var hosts []*Controller
-	for _, m := range cp.Controllers() {
-		if cp.isMember(m) && !m.Running() {
-			hosts = append(hosts, m)
-		}
-	}
-	return hosts
-}
-
-// start starts the seed and all stopped members. In a new cluster, it first installs k0s on the seed.
-func (cp *ControlPlane) start(ctx context.Context) error {
+// Create installs and starts k0s on the seed, as the first controller of a new cluster. AwaitAPI has to follow.
+func Create(cp *ControlPlane) step.Step {
 	m := cp.Seed
-	line := cp.Report.Host(m.Name())
-	if !cp.Existed() {
-		line.Update("installing")
-		if err := cp.install(ctx, m, "", cp.InstallFlags()); err != nil {
-			return err
-		}
-	}
-	line.Update("starting")
-	return machine.Each(ctx, cp.stopped(), cp.Parallel, func(ctx context.Context, m *Controller) error {
-		return m.K0s.Start(ctx)
-	})
-}
-
-// AwaitAPI waits until the API servers are ready that Start has started.
-func AwaitAPI(title string, cp *ControlPlane) step.Step {
 	return step.Step{
-		ID:       "await-api",
-		Title:    title,
-		ReadOnly: true,
-		Skip: func(ctx context.Context) (string, error) {
-			if len(cp.stopped()) == 0 && cp.Seed.Ready(ctx) == nil {
-				return cp.Seed.Name() + " is ready", nil
-			}
-			return "", nil
+		Detail: func(ctx context.Context) ([]string, error) {
+			return m.DetailConfig(ctx, cp.newConfig(m), "write k0s.yaml, install and start k0s")
 		},
-		Run: cp.awaitAPI,
+		Run: func(ctx context.Context) error {
+			cp.Report.Host(m.Name()).Update("installing")
+			if err := cp.install(ctx, m, "", cp.InstallFlags()); err != nil {
+				return err
+			}
+			return Start(cp, []*Controller{m}).Run(ctx)
+		},
 	}
 }
 
-func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
-	m, stopped := cp.Seed, cp.stopped()
+// Start starts k0s on members. AwaitAPI has to follow.
+func Start(cp *ControlPlane, hosts []*Controller) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		return machine.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
+			cp.Report.Host(m.Name()).Update("starting")
+			return m.K0s.Start(ctx)
+		})
+	}}
+}
+
+// AwaitAPI waits until the API servers are ready on the seed, and on the voters among the started controllers.
+func AwaitAPI(cp *ControlPlane, started []*Controller) step.Step {
+	return step.Step{ReadOnly: true, Run: func(ctx context.Context) error { return cp.awaitAPI(ctx, started) }}
+}
+
+func (cp *ControlPlane) awaitAPI(ctx context.Context, started []*Controller) error {
+	m := cp.Seed
 	line := cp.Report.Host(m.Name())
 	line.Update("waiting for its API server")
 	if err := cp.AwaitStart(ctx, m.Machine, "the API server on "+m.Name()+" is ready", m.up); err != nil {
@@ -88,7 +56,7 @@ func (cp *ControlPlane) awaitAPI(ctx context.Context) error {
 		return err
 	}
 	// Later steps restart members, which is safe only while all others are healthy.
-	return machine.Each(ctx, stopped, cp.Parallel, func(ctx context.Context, m *Controller) error {
+	return machine.Each(ctx, started, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if m == cp.Seed || !m.Voter {
 			return nil
 		}

@@ -74,8 +74,8 @@ func (m *Machine) RunCommands(ctx context.Context, line *report.HostLine, hook s
 	return nil
 }
 
-// markPendingHooks writes pendingHooks on a new host that has "after" hooks.
-func (m *Machine) markPendingHooks(ctx context.Context) error {
+// MarkPendingHooks records on a new host that its "after" hooks have yet to run, if it has any.
+func (m *Machine) MarkPendingHooks(ctx context.Context) error {
 	if !m.New || len(m.hooks("after")) == 0 {
 		return nil
 	}

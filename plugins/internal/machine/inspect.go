@@ -99,6 +99,18 @@ func InspectWorkers(ctx context.Context, connect ConnectFunc, entries []*config.
 	return all
 }
 
+// ReinspectWorkers collects the state of the reachable workers again, over the same connections.
+func ReinspectWorkers(ctx context.Context, workers []*Machine, parallel int) {
+	reachable := Filter(workers, func(m *Machine) bool { return m.Inspected })
+	_ = host.Each(ctx, reachable, parallel, func(ctx context.Context, m *Machine) error {
+		m.Inspect(ctx, m.SameConn, m.InspectWorker)
+		return nil
+	})
+}
+
+// SameConn is a ConnectFunc that returns the host's existing connection.
+func (m *Machine) SameConn(context.Context, config.Connection) (Conn, error) { return m.Conn, nil }
+
 // Close closes the connections to the hosts.
 func Close(hosts ...*Machine) {
 	for _, m := range hosts {
@@ -110,7 +122,7 @@ func Close(hosts ...*Machine) {
 
 // InspectWorker collects the state of a worker, for Inspect.
 func (m *Machine) InspectWorker(ctx context.Context) error {
-	m.New = true
+	m.New, m.APIServer, m.CA, m.certifiedNode = true, "", "", ""
 	kubeconfig, err := m.K0s.KubeletKubeconfig(ctx)
 	if err != nil || kubeconfig == nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // Observed returns what the inspection has found out about the host.
@@ -28,12 +29,24 @@ func (m *Machine) Observed() health.Host {
 	return h
 }
 
+// ObservedWorker returns what the inspection has found out about a worker, with its Node.
+func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) health.Worker {
+	w := health.Worker{Host: m.Observed()}
+	if m.Inspected {
+		w.Server, w.CA, w.Bypasses = m.APIServer, m.CA, m.Bypasses(lb)
+	}
+	if n := m.OwnNode(nodes); n != nil {
+		w.Name, w.Node = n.Name, n.Name
+	}
+	return w
+}
+
 // Observed returns the state of a host from its facts, or from the problem that prevents getting them.
 func Observed(conn config.Connection, facts *host.Facts, problem error) health.Host {
 	if facts == nil && problem == nil { // the inspection ended before it got to this host
 		problem = context.Canceled
 	}
-	h := health.Host{Name: conn.Address(), Target: conn.Address(), SSH: CauseOf(problem)}
+	h := health.Host{ID: conn.ID(), Name: conn.Address(), Target: conn.Address(), SSH: CauseOf(problem)}
 	if problem != nil {
 		return h
 	}
@@ -53,7 +66,7 @@ func CauseOf(err error) *health.Cause {
 	text := strings.Join(strings.Fields(err.Error()), " ") // with lines of its own, a host could imitate a fix
 	_, unreachable := errors.AsType[*host.UnreachableError](err)
 	if unreachable || errors.Is(err, host.ErrDisconnected) || errors.Is(err, context.DeadlineExceeded) {
-		return &health.Cause{Kind: health.Unreachable, Text: text}
+		return &health.Cause{Kind: health.Unreachable, Text: text, Connected: !unreachable}
 	}
 	return &health.Cause{Kind: health.Failed, Text: text}
 }

@@ -102,7 +102,7 @@ func (op *Operation) checkNodes(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, m := range machine.Unreachable(op.Workers) {
-		if !hasNode(m, nodes) { // it's new, but that wasn't known before the API was up
+		if m.Part == machine.Tolerated && !hasNode(m, nodes) { // it's new, but that wasn't known before the API was up
 			m.Part = machine.Failed
 		}
 	}

@@ -2,11 +2,8 @@ package operation
 
 import (
 	"context"
-	"fmt"
-	"io"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
@@ -21,44 +18,6 @@ import (
 type Join struct {
 	Controllers []*controlplane.Controller // that join
 	Release     *machine.Release
-}
-
-// Grow checks that hosts can join a running control plane, runs JoinSteps, and prints the outcome.
-func (op *Operation) Grow(ctx context.Context, g Growth, entries Entries) error {
-	cp := op.ControlPlane
-	members, problems := cp.Members(op.Snapshot)
-	if len(problems) > 0 {
-		return op.Preflight(ctx, problems)
-	}
-	join, problems := op.CheckJoin(ctx, members, g)
-	if err := op.Preflight(ctx, append(problems, op.CheckRestarts()...)); err != nil {
-		return err
-	}
-	return op.Converge(ctx, op.JoinSteps(join, entries), nil, func(out io.Writer, result step.Result) {
-		cp.EndRecovery(ctx)
-		op.printJoined(out, join, result)
-	})
-}
-
-// printJoined prints the outcome of a join, and what to do next.
-func (op *Operation) printJoined(out io.Writer, join Join, result step.Result) {
-	fmt.Fprintf(out, "%s.\n", result)
-	var names []string
-	for _, m := range join.Controllers {
-		names = append(names, m.Name())
-	}
-	for _, m := range machine.FilterNew(op.Workers) {
-		names = append(names, m.Name())
-	}
-	if len(names) > 0 {
-		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
-	}
-	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
-	if op.LoadBalancer.Config.Syncer.Enabled && len(syncerinstall.NewPodWorkers(op.Hosts())) > 0 {
-		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n",
-			op.Options.WithClusterFlags("kubectl ha-init"))
-	}
-	fmt.Fprintf(out, "To check the cluster, run: %s\n", op.Options.WithClusterFlags("kubectl ha-status"))
 }
 
 // CheckJoin returns all reasons why hosts can't join a running control plane. It changes nothing. Afterwards,
@@ -99,6 +58,8 @@ func (op *Operation) CheckJoin(ctx context.Context, members []etcd.Member, g Gro
 func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.BackendServer) []step.Step {
 	cp, lb, s, hosts := op.ControlPlane, op.LoadBalancer, op.Settings, op.Hosts()
 	before, after := loadbalancer.With(cp.MemberServers, replaced...), loadbalancer.With(cp.AllServers, replaced...)
+	joinControllers := controlplane.Join(cp, cp.Controllers())
+	joinControllers.ID, joinControllers.Title = "join", "Join the new controllers"
 	return []step.Step{
 		machine.Prepare("Set hostnames and copy files", s, hosts),
 		controlplane.CopyFiles("Copy files from the other controllers", cp),
@@ -106,7 +67,7 @@ func (op *Operation) JoinSteps(join Join, entries Entries, replaced ...haproxy.B
 		machine.InstallK0s("Install the k0s binary", s, join.Release),
 		syncerinstall.Allow("Let the syncer use the new hosts", cp, lb,
 			append(controlplane.Machines(join.Controllers), op.Workers...)),
-		controlplane.Join("Join the new controllers", cp),
+		joinControllers,
 		controlplane.UpdatePeers("Update the unicast peers", cp),
 		lb.Add("add-to-load-balancer", "Add them to the load balancer", after, before),
 		controlplane.JoinWorkers("Join the workers", cp, op.Workers),

@@ -69,12 +69,9 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 		s.Controllers[i].NeedsReboot = slices.Contains(pending, c.Target)
 	}
 	for _, m := range op.Workers {
-		h := m.Observed()
-		h.NeedsReboot = slices.Contains(pending, h.Target)
-		if n := m.OwnNode(objects.Nodes); n != nil {
-			h.Name, h.Node = n.Name, n.Name
-		}
-		s.Workers = append(s.Workers, h)
+		w := m.ObservedWorker(objects.Nodes, lb.Config)
+		w.NeedsReboot = slices.Contains(pending, w.Target)
+		s.Workers = append(s.Workers, w)
 	}
 	return s
 }

@@ -40,6 +40,8 @@ type Operation struct {
 	started   time.Time
 	began     time.Time // when it began to observe the hosts; later than started after Reconnect
 	connect   controlplane.Connectors
+	retry     machine.ConnectFunc     // for hosts that were unreachable before
+	expired   []string                // what Settle has waited for in vain
 	unlock    func()                  // nil unless Run holds the locks
 	lose      context.CancelCauseFunc // ends Run
 	remaining []string                // what the user has to do after the run
@@ -52,6 +54,9 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	reporter := o.Reporter(o.Progress)
 	settings := o.NewSettings(reporter)
 	op := New(o, command, settings, controlplane.ConnectThrough(machine.ConnectBy(o.Connector(reporter))))
+	quick := o.Connector(reporter)
+	quick.Timeout = retryTimeout
+	op.retry = machine.ConnectBy(quick)
 	op.Inspect(ctx)
 	if err := op.Settle(ctx); err != nil {
 		op.Close()
@@ -128,6 +133,7 @@ func (o *Options) CheckConfirmed(flag, confirmed string) error {
 func New(o *Options, command string, settings *machine.Settings, connect controlplane.Connectors) *Operation {
 	return &Operation{
 		Options: o, command: command, started: time.Now(), began: time.Now(), connect: connect, Settings: settings,
+		retry:        connect.Host,
 		ControlPlane: o.NewControlPlane(settings, connect),
 		LoadBalancer: loadbalancer.New(settings, o.Cluster.LoadBalancer),
 	}
@@ -213,7 +219,7 @@ func (op *Operation) IfComplete(servers loadbalancer.Servers) loadbalancer.Serve
 func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(context.Context, *cli.Confirmer) error,
 	summary func(out io.Writer, result step.Result)) error {
 	o, reporter := op.Options, op.Settings.Report
-	synced := op.findSyncer(ctx)
+	synced := op.FindSyncer(ctx)
 	if o.DryRun == "client" {
 		return op.printPlan(ctx, steps)
 	}
@@ -231,20 +237,26 @@ func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(co
 	defer op.release()
 	result, err := step.Run(locked, steps, reporter)
 	if err != nil {
-		if cause := context.Cause(locked); cause != nil && !errors.Is(err, cause) {
-			err = fmt.Errorf("%w: %w", cause, err)
-		} else if errors.Is(err, host.ErrDisconnected) && !strings.Contains(err.Error(), "command again") {
-			err = fmt.Errorf("%w\nOnce the host is back, run the same command again", err)
-		}
-		return err
+		return Explain(err, context.Cause(locked))
 	}
-	op.record(locked)
+	op.Record(locked)
 	if synced {
-		op.awaitObjects(locked)
+		op.AwaitObjects(locked)
 		op.release()
-		op.awaitSyncer(ctx)
+		op.AwaitSyncer(ctx)
 	}
-	return op.finish(result, summary)
+	return op.Finish(result, summary)
+}
+
+// Explain adds to the error of a step why the run's context has ended, or else what to do about a lost connection.
+func Explain(err, cause error) error {
+	if cause != nil && !errors.Is(err, cause) {
+		return fmt.Errorf("%w: %w", cause, err)
+	}
+	if errors.Is(err, host.ErrDisconnected) && !strings.Contains(err.Error(), "command again") {
+		return fmt.Errorf("%w\nOnce the host is back, run the same command again", err)
+	}
+	return err
 }
 
 // hold takes the locks for Run, until release.
@@ -268,8 +280,8 @@ func (op *Operation) release() {
 	}
 }
 
-// finish prints the summary and what's left to do. It returns an error if the run has continued without workers.
-func (op *Operation) finish(result step.Result, summary func(io.Writer, step.Result)) error {
+// Finish prints the summary and what's left to do. It returns an error if the run has continued without workers.
+func (op *Operation) Finish(result step.Result, summary func(io.Writer, step.Result)) error {
 	err := op.end(result, func(result step.Result) {
 		summary(op.Options.Out, result)
 		printRemaining(op.Options.Out, op.remaining)
@@ -295,7 +307,7 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 	}
 	defer unlock()
 	if _, err = step.Run(ctx, steps, op.Settings.Report); err == nil {
-		op.record(ctx)
+		op.Record(ctx)
 	}
 	return err
 }
@@ -325,9 +337,9 @@ func (op *Operation) Destroy(ctx context.Context, steps []step.Step,
 	return op.end(result, summary)
 }
 
-// record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors
+// Record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors
 // don't matter.
-func (op *Operation) record(ctx context.Context) {
+func (op *Operation) Record(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
 	defer cancel()
 	if k, err := op.ControlPlane.API(ctx); err == nil {
@@ -375,10 +387,6 @@ func (op *Operation) disconnect() {
 // the Lease, too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The
 // returned context ends if the Lease is lost.
 func (op *Operation) lock(ctx context.Context, lockLease locker) (locked context.Context, unlock func(), err error) {
-	var balancers []machine.Conn
-	for _, h := range op.LoadBalancer.Working() {
-		balancers = append(balancers, h.Conn)
-	}
 	unlockControllers, err := op.ControlPlane.Lock(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -388,7 +396,7 @@ func (op *Operation) lock(ctx context.Context, lockLease locker) (locked context
 		unlockControllers()
 		return nil, nil, err
 	}
-	unlockBalancers, err := lockBalancers(ctx, balancers)
+	unlockBalancers, err := op.LockBalancers(ctx)
 	if err != nil {
 		release()
 		unlockControllers()
@@ -406,17 +414,34 @@ type locker func(context.Context) (locked context.Context, release func(), err e
 
 func noLease(ctx context.Context) (context.Context, func(), error) { return ctx, func() {}, nil }
 
-// lockLease locks the Lease of a running cluster.
+// lockLease is like LockLease, but refuses if another command has run since this one observed the hosts.
 func (op *Operation) lockLease(ctx context.Context) (locked context.Context, release func(), err error) {
+	if k, err := op.ControlPlane.API(ctx); err == nil {
+		if err := k.CheckNoOperationSince(ctx, op.began); err != nil {
+			return nil, nil, cli.Refuse("%w", err)
+		}
+	}
+	return op.LockLease(ctx)
+}
+
+// CheckUnlocked returns an error if another command has held the Lease since this one observed the hosts.
+func (op *Operation) CheckUnlocked(ctx context.Context) error {
+	k, err := op.ControlPlane.API(ctx)
+	if err != nil {
+		return err
+	}
+	return k.CheckUnlockedSince(ctx, op.began)
+}
+
+// LockLease locks the Lease of a running cluster. The returned context ends if the Lease is lost. If the control plane
+// isn't running, it's ctx itself.
+func (op *Operation) LockLease(ctx context.Context) (locked context.Context, release func(), err error) {
 	k, err := op.ControlPlane.API(ctx)
 	if errors.Is(err, controlplane.ErrNotRunning) {
 		return noLease(ctx)
 	}
 	if err != nil {
 		return nil, nil, err
-	}
-	if err := k.CheckNoOperationSince(ctx, op.began); err != nil {
-		return nil, nil, cli.Refuse("%w", err)
 	}
 	holder := cli.Holder(op.command)
 	// Before Reconnect, this process may have had no connection to release the Lease.
@@ -449,8 +474,12 @@ func (op *Operation) ReleaseLeftoverLease(ctx context.Context) {
 // waiting for a health check.
 const balancerTimeout = time.Minute
 
-// lockBalancers keeps the syncer from changing HAProxy, and waits until a change that it has started is complete.
-func lockBalancers(ctx context.Context, hosts []machine.Conn) (unlock func(), err error) {
+// LockBalancers keeps the syncer from changing HAProxy, and waits until a change that it has started is complete.
+func (op *Operation) LockBalancers(ctx context.Context) (unlock func(), err error) {
+	var hosts []machine.Conn
+	for _, h := range op.LoadBalancer.Working() {
+		hosts = append(hosts, h.Conn)
+	}
 	unlock, err = machine.LockAll(ctx, hosts, haproxy.OperationLock, balancerTimeout)
 	if err != nil {
 		return nil, err

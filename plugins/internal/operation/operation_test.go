@@ -107,14 +107,14 @@ func running(t *testing.T, api *kube.Cluster) (*machinetest.World, *Operation) {
 
 func TestSyncerProblemsAreShown(t *testing.T) {
 	_, op := running(t, apiWith())
-	if op.findSyncer(t.Context()) {
+	if op.FindSyncer(t.Context()) {
 		t.Error("found a syncer, but there's none")
 	}
 	w, op := running(t, apiWith(`{"loadBalancer":"10.10.4.10:22","result":"success"}`,
 		`{"loadBalancer":"10.10.4.11:22","result":"postponed","message":"by us"}`,
 		`{"loadBalancer":"10.10.4.13:22","result":"busy","message":"by us"}`,
 		`{"loadBalancer":"10.10.4.12:22","result":"refused","message":"the markers are broken","since":"2026-01-02T03:04:05Z"}`))
-	found := op.findSyncer(t.Context())
+	found := op.FindSyncer(t.Context())
 	if got := w.Said(); !found || strings.Count(got, "the syncer reports") != 1 ||
 		!strings.Contains(got, "10.10.4.12:22") || !strings.Contains(got, "refused: the markers are broken") {
 		t.Errorf("got %s", got)
@@ -134,7 +134,7 @@ func TestAwaitSyncer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w, op := running(t, apiWith(c.status))
-				op.awaitSyncer(t.Context())
+				op.AwaitSyncer(t.Context())
 				if got := w.Said(); (c.says == "") != (got == "") || !strings.Contains(got, c.says) {
 					t.Errorf("got %q, want %q", got, c.says)
 				}

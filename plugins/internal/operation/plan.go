@@ -18,6 +18,11 @@ func (op *Operation) printPlan(ctx context.Context, steps []step.Step) error {
 	if err != nil {
 		return err
 	}
+	return op.PrintPlanned(planned)
+}
+
+// PrintPlanned prints the result of a dry run.
+func (op *Operation) PrintPlanned(planned []step.Planned) error {
 	tree, end := planTree(op.command, planned), "Nothing changed (dry run)."
 	if !op.Options.Verbose {
 		var hidden []string
@@ -28,7 +33,7 @@ func (op *Operation) printPlan(ctx context.Context, steps []step.Step) error {
 	if err := report.WriteTree(op.Options.Out, os.Getenv, tree); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintln(op.Options.Out, end)
+	_, err := fmt.Fprintln(op.Options.Out, end)
 	return err
 }
 

@@ -3,7 +3,9 @@ package operation
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -27,11 +29,15 @@ func (op *Operation) Settle(ctx context.Context) error {
 	began := map[string]time.Time{} // of each wait
 	for {
 		what, limit := health.Unsettled(op.Snapshot, op.Options.NotAwaited)
+		if slices.Contains(op.expired, what) {
+			break
+		}
 		if _, announced := began[what]; limit > 0 && !announced {
 			op.Settings.Report.Info("waiting until " + what)
 			began[what] = time.Now()
 		}
 		if time.Since(began[what]) >= limit || !time.Now().Before(deadline) {
+			op.expired = append(op.expired, what)
 			break
 		}
 		select {
@@ -69,6 +75,33 @@ func (op *Operation) WarnOfMaintenance() {
 			op.Settings.Report.Warn(m.Entry.Conn.String() + " is out of service: continuing without this worker")
 		}
 	}
+}
+
+// retryTimeout limits a second attempt to connect to a host. It only has to notice one that has booted meanwhile.
+const retryTimeout = time.Second
+
+// Reinspect inspects all hosts again, and then does the same as Settle.
+func (op *Operation) Reinspect(ctx context.Context) error {
+	cp := op.ControlPlane
+	cp.IncludeAll()
+	var inspecting sync.WaitGroup
+	inspecting.Go(func() { machine.ReinspectWorkers(ctx, op.Workers, op.Settings.Parallel) })
+	cp.Retry(ctx, op.retry)
+	cp.Refresh(ctx)
+	inspecting.Wait()
+	return op.Settle(ctx)
+}
+
+// State returns op.Snapshot with everything else that plans need.
+func (op *Operation) State(ctx context.Context) *health.Snapshot {
+	s, lb := *op.Snapshot, op.LoadBalancer
+	s.Controllers = slices.Clone(s.Controllers)
+	s.Endpoint = &health.Endpoint{URL: lb.Config.APIServer(), Balancers: lb.Health(ctx)}
+	for _, m := range op.Workers {
+		s.Workers = append(s.Workers, m.ObservedWorker(s.Objects.Nodes, lb.Config))
+	}
+	op.ControlPlane.Complete(&s)
+	return &s
 }
 
 // Refresh replaces op.Snapshot with a new one.

@@ -23,8 +23,8 @@ const (
 	objectsTimeout = 15 * time.Second
 )
 
-// findSyncer reports whether the cluster has a syncer, and warns about the problems that it reports.
-func (op *Operation) findSyncer(ctx context.Context) bool {
+// FindSyncer reports whether the cluster has a syncer, and warns about the problems that it reports.
+func (op *Operation) FindSyncer(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, syncerTimeout)
 	defer cancel()
 	k, err := op.ControlPlane.API(ctx)
@@ -38,12 +38,12 @@ func (op *Operation) findSyncer(ctx context.Context) bool {
 	if err != nil {
 		op.Settings.Report.Warn(fmt.Sprintf("couldn't read the syncer's status: %v", err))
 	}
-	op.warnOfSyncerProblems(statuses)
+	op.WarnOfSyncerProblems(statuses)
 	return len(statuses) > 0
 }
 
-// warnOfSyncerProblems ignores locks. The command reports those itself, and they can be its own.
-func (op *Operation) warnOfSyncerProblems(statuses []kube.SyncerStatus) {
+// WarnOfSyncerProblems ignores locks. The command reports those itself, and they can be its own.
+func (op *Operation) WarnOfSyncerProblems(statuses []kube.SyncerStatus) {
 	for _, s := range statuses {
 		if s.Result != kube.SyncerSuccess && !s.Blocked() {
 			op.Settings.Report.Warn(fmt.Sprintf("the syncer reports a problem with the load balancer %s since %s: %s: %s",
@@ -52,9 +52,9 @@ func (op *Operation) warnOfSyncerProblems(statuses []kube.SyncerStatus) {
 	}
 }
 
-// awaitObjects waits until every controller that has joined etcd has an EtcdMember. The syncer finds controllers by
+// AwaitObjects waits until every controller that has joined etcd has an EtcdMember. The syncer finds controllers by
 // these objects, and would remove all others from HAProxy.
-func (op *Operation) awaitObjects(ctx context.Context) {
+func (op *Operation) AwaitObjects(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, objectsTimeout)
 	defer cancel()
 	err := kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
@@ -87,8 +87,8 @@ func (op *Operation) awaitObjects(ctx context.Context) {
 	}
 }
 
-// awaitSyncer waits until the syncer manages HAProxy again, and warns about the problems that it reports.
-func (op *Operation) awaitSyncer(ctx context.Context) {
+// AwaitSyncer waits until the syncer manages HAProxy again, and warns about the problems that it reports.
+func (op *Operation) AwaitSyncer(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, syncerTimeout)
 	defer cancel()
 	var statuses []kube.SyncerStatus
@@ -111,5 +111,5 @@ func (op *Operation) awaitSyncer(ctx context.Context) {
 		op.Settings.Report.Warn(fmt.Sprintf("the syncer hasn't resumed yet: %v: see `kubectl -n %s get pods`", err,
 			kube.SyncerNamespace))
 	}
-	op.warnOfSyncerProblems(statuses)
+	op.WarnOfSyncerProblems(statuses)
 }

@@ -1,4 +1,4 @@
-package hainit
+package execute
 
 import (
 	"context"
@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -16,14 +15,12 @@ import (
 
 // repointWorkers points the kubelets of existing workers at the load balancer, if they connect to a controller. It
 // restarts k0s on one worker at a time.
-func repointWorkers(title string, s *machine.Settings, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
+func repointWorkers(s *machine.Settings, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
 	misdirected := func() []*machine.Machine {
 		return machine.Filter(machine.Working(workers), func(m *machine.Machine) bool { return m.Bypasses(lb) })
 	}
 	return step.Step{
-		ID:    "repoint-workers",
-		Title: title,
-		Skip:  step.SkipIfNone(misdirected, "no worker needs it"),
+		Skip: step.SkipIfNone(misdirected, "no worker needs it"),
 		Detail: func(context.Context) ([]string, error) {
 			var lines []string
 			for _, m := range misdirected() {
@@ -73,19 +70,4 @@ func unlistedWorkers(ctx context.Context, cp *controlplane.ControlPlane, hosts [
 		}
 	}
 	return lines, nil
-}
-
-// postponeNewWorkers leaves out the new workers if they'd be newer than a controller, which k0s doesn't support. The run
-// still does everything else, because ha-update may need that.
-func postponeNewWorkers(cp *controlplane.ControlPlane, workers []*machine.Machine) {
-	older := machine.Filter(cp.Machines(), func(m *machine.Machine) bool {
-		return k0s.Older(m.ControllerVersion, cp.Version())
-	})
-	if len(older) == 0 {
-		return
-	}
-	for _, m := range machine.FilterNew(workers) {
-		cp.ContinueWithout(m, fmt.Errorf("it would get k0s %s, but %s still runs %s: finish the upgrade with `%s`",
-			cp.Version(), older[0].Name(), older[0].ControllerVersion, cp.Selection.Suggest("kubectl ha-update")))
-	}
 }

@@ -1,4 +1,4 @@
-package harecover
+package execute
 
 import (
 	"cmp"
@@ -89,11 +89,8 @@ func describeFiles(all []hostFiles) []string {
 	return lines
 }
 
-// restoreFiles comes after the data, which may contain some of these files with other owners.
-func restoreFiles(title string, s *machine.Settings, all []hostFiles) step.Step {
+func restoreFiles(s *machine.Settings, all []hostFiles) step.Step {
 	return step.Step{
-		ID:     "restore-files",
-		Title:  title,
 		Skip:   step.SkipIfNone(func() []string { return describeFiles(all) }, "there are none"),
 		Detail: func(context.Context) ([]string, error) { return describeFiles(all), nil },
 		Run: func(ctx context.Context) error {

@@ -1,4 +1,4 @@
-package hainit
+package execute
 
 import (
 	"strings"

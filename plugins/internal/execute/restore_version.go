@@ -1,4 +1,4 @@
-package harecover
+package execute
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -17,8 +18,7 @@ import (
 
 // binaries is the k0s version of a restored cluster, and how the hosts get it.
 type binaries struct {
-	version string // empty if the binaries on the hosts or in k0sBinaryPath decide
-	inFile  string // spec.k0s.version
+	wanted config.K0s // its version is empty if the binaries on the hosts or in k0sBinaryPath decide
 
 	fresh    *machine.Release   // for a first controller that's new
 	changing []*machine.Machine // hosts of the cluster that have another version
@@ -45,36 +45,34 @@ func chooseVersion(ofBackup string, wants config.K0s, running string, keep bool)
 	return ofBackup, nil
 }
 
-// planBinaries chooses the version, which replaces the one in the cluster file for the rest of the run.
+// planBinaries chooses the version, and finds out where the hosts get it from.
 func planBinaries(ctx context.Context, op *operation.Operation, file *backup.File, keep bool) (*binaries, []error) {
 	cp := op.ControlPlane
-	wants := &cp.File.Cluster.K0s
-	b := &binaries{inFile: wants.Version}
+	b := &binaries{wanted: cp.File.Cluster.K0s}
 	var err error
-	if b.version, err = chooseVersion(file.K0s, *wants, cp.Version(), keep); err != nil {
+	if b.wanted.Version, err = chooseVersion(file.K0s, b.wanted, cp.Version(), keep); err != nil {
 		return b, []error{err}
 	}
-	wants.Version = b.version
 	b.changing = machine.Filter(op.Hosts(), func(m *machine.Machine) bool {
-		if m.New || m.CA != file.Fingerprint || b.version == "" {
+		if m.New || m.CA != file.Fingerprint || b.wanted.Version == "" {
 			return false
 		}
-		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.version)
+		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.wanted.Version)
 	})
 	var forNew, forOthers []error
-	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, *wants, "")
-	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Machines(), *wants)
+	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, b.wanted, "")
+	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Machines(), b.wanted)
 	return b, append(forNew, forOthers...)
 }
 
 // tooNew reports whether a worker with this k0s would be newer than the API servers.
-func (b *binaries) tooNew(version string) bool { return k0s.Older(b.version, version) }
+func (b *binaries) tooNew(version string) bool { return k0s.Older(b.wanted.Version, version) }
 
-// describe returns a line for each host whose version changes.
-func (b *binaries) describe() []string {
+// describe returns a line for each of these hosts, whose version changes.
+func (b *binaries) describe(hosts []*machine.Machine) []string {
 	var lines []string
-	for _, m := range b.changing {
-		lines = append(lines, fmt.Sprintf("%s: change k0s from %s to %s: %s", m.Name(), m.Facts.K0sVersion, b.version,
+	for _, m := range hosts {
+		lines = append(lines, fmt.Sprintf("%s: change k0s from %s to %s: %s", m.Name(), m.Facts.K0sVersion, b.wanted.Version,
 			b.release.Source(m)))
 	}
 	return lines
@@ -99,26 +97,30 @@ func (b *binaries) use(ctx context.Context, m *machine.Machine) error {
 	return m.UseNewBinary(ctx)
 }
 
-// stageBinaries copies the binary to the hosts. They don't use it yet.
-func stageBinaries(title string, s *machine.Settings, b *binaries) step.Step {
+// among returns those of the hosts whose version changes.
+func (b *binaries) among(hosts []plan.Host) []*machine.Machine {
+	return machine.Filter(b.changing, func(m *machine.Machine) bool { return isAmong(m, hosts) })
+}
+
+// stage copies the binary to those of the hosts whose version changes. They don't use it yet.
+func (b *binaries) stage(s *machine.Settings, on []plan.Host) step.Step {
+	hosts := b.among(on)
 	return step.Step{
-		ID:     "stage-k0s",
-		Title:  title,
-		Skip:   step.SkipIfNone(func() []*machine.Machine { return b.changing }, "the version stays the same"),
-		Detail: func(context.Context) ([]string, error) { return b.describe(), nil },
+		Skip:   step.SkipIfNone(func() []*machine.Machine { return hosts }, "the version stays the same"),
+		Detail: func(context.Context) ([]string, error) { return b.describe(hosts), nil },
 		Run: func(ctx context.Context) error {
-			err := s.EachHost(ctx, b.changing, func(ctx context.Context, m *machine.Machine) error {
+			err := s.EachHost(ctx, hosts, func(ctx context.Context, m *machine.Machine) error {
 				_, err := b.release.Stage(ctx, s, m)
 				return err
 			})
 			if err != nil {
 				return fmt.Errorf("%w\nThe restore needs k0s %s. Set k0sBinaryPath to that binary, or rerun with "+
-					"--keep-version", err, b.version)
+					"--keep-version", err, b.wanted.Version)
 			}
 			return nil
 		},
 		Undo: func(ctx context.Context) error {
-			for _, m := range b.changing {
+			for _, m := range hosts {
 				m.DropNewBinary(ctx)
 			}
 			return step.ErrIrreversible // a controller may already use it
@@ -126,13 +128,11 @@ func stageBinaries(title string, s *machine.Settings, b *binaries) step.Step {
 	}
 }
 
-// switchControllers comes after the data has moved, because an older etcd may not read it.
-func switchControllers(title string, s *machine.Settings, b *binaries) step.Step {
-	hosts := machine.Filter(b.changing, func(m *machine.Machine) bool { return m.Entry.IsController() })
+// change comes after the data has moved, because an older etcd may not read that data.
+func (b *binaries) change(s *machine.Settings, on []plan.Host) step.Step {
+	hosts := b.among(on)
 	return step.Step{
-		ID:    "change-version",
-		Title: title,
-		Skip:  step.SkipIfNone(func() []*machine.Machine { return hosts }, "it stays the same"),
-		Run:   func(ctx context.Context) error { return machine.Each(ctx, hosts, s.Parallel, b.use) },
+		Skip: step.SkipIfNone(func() []*machine.Machine { return hosts }, "it stays the same"),
+		Run:  func(ctx context.Context) error { return machine.Each(ctx, hosts, s.Parallel, b.use) },
 	}
 }

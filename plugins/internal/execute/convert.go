@@ -1,4 +1,4 @@
-package hainit
+package execute
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -18,15 +17,12 @@ import (
 
 // addExternalAddress adds the load balancer's address to the configuration of running controllers, and restarts k0s on
 // them. The hosts are all those in the cluster file.
-func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
-	hosts []*machine.Machine) step.Step {
+func addExternalAddress(cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
+	controllers []*controlplane.Controller, hosts []*machine.Machine) step.Step {
 	return step.Step{
-		ID:    "add-external-address",
-		Title: title,
-		Skip:  step.SkipIfNone(cp.MissingExternalAddress, "already set"),
 		Detail: func(ctx context.Context) ([]string, error) {
 			var lines []string
-			for _, m := range cp.MissingExternalAddress() {
+			for _, m := range controllers {
 				object, changes := cp.WithAddresses(m.Config, m)
 				what := "restart k0s"
 				if len(changes) > 0 {
@@ -39,7 +35,7 @@ func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbal
 				lines = append(lines, detail...)
 			}
 			unlisted, err := unlistedWorkers(ctx, cp, hosts)
-			return slices.Concat(lines, previousAddresses(cp), unlisted), err
+			return slices.Concat(lines, previousAddresses(cp, controllers), unlisted), err
 		},
 		Run: func(ctx context.Context) error {
 			// The user has to know about these clients even if the run is interrupted.
@@ -47,18 +43,18 @@ func addExternalAddress(title string, cp *controlplane.ControlPlane, lb *loadbal
 			if err != nil {
 				return err
 			}
-			for _, line := range append(previousAddresses(cp), unlisted...) {
+			for _, line := range append(previousAddresses(cp, controllers), unlisted...) {
 				cp.Report.Warn(line)
 			}
-			return addExternalAddresses(ctx, cp, lb)
+			return addExternalAddresses(ctx, cp, lb, controllers)
 		},
 	}
 }
 
 // previousAddresses returns instructions for clients that use a controller's own address, which was the externalAddress.
-func previousAddresses(cp *controlplane.ControlPlane) []string {
+func previousAddresses(cp *controlplane.ControlPlane, controllers []*controlplane.Controller) []string {
 	var lines []string
-	for _, m := range cp.MissingExternalAddress() {
+	for _, m := range controllers {
 		previous := m.Config.ExternalAddress()
 		line := fmt.Sprintf("%s belongs to a controller, and keeps working only as long as that one does: change it "+
 			"to %s in your kubeconfigs", previous, cp.File.LoadBalancer.Address)
@@ -72,8 +68,9 @@ func previousAddresses(cp *controlplane.ControlPlane) []string {
 // addExternalAddresses sets externalAddress on existing controllers and restarts k0s on them, one after another. It
 // refuses to do that unless all etcd members are healthy, because a restart could cost the quorum. k0s reissues its
 // certificates at the restart. Data and workloads stay.
-func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer) error {
-	for _, m := range cp.MissingExternalAddress() {
+func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
+	controllers []*controlplane.Controller) error {
+	for _, m := range controllers {
 		object, _ := cp.WithAddresses(m.Config, m)
 		if err := cp.Restart(m, lb.Pause("", cp, m), m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {
 			return err
@@ -83,30 +80,11 @@ func addExternalAddresses(ctx context.Context, cp *controlplane.ControlPlane, lb
 	return nil
 }
 
-// confirmRestart asks before the command interrupts running API servers, and returns an error if the user declines.
-func confirmRestart(ctx context.Context, cp *controlplane.ControlPlane, confirmer *cli.Confirmer) error {
-	var names []string
-	for _, m := range cp.MissingExternalAddress() {
-		if m.Active() {
-			names = append(names, m.Name())
-		}
-	}
-	if len(names) == 0 {
-		return nil
-	}
-	return cp.Report.Prompt(func() error {
-		return confirmer.Confirm(ctx, fmt.Sprintf("This interrupts the API server on %s for a few seconds. Restart k0s?",
-			strings.Join(names, ", then on ")), "rerun with --yes")
-	})
-}
-
 // repairService points the Service kubernetes.default at the load balancer. Pods reach the API through this Service.
 // Only clusters that once ran without externalAddress can need the repair.
-func repairService(title string, cp *controlplane.ControlPlane) step.Step {
+func repairService(cp *controlplane.ControlPlane) step.Step {
 	return step.Step{
-		ID:    "repair-kubernetes-default",
-		Title: title,
-		Skip:  func(ctx context.Context) (string, error) { return skipRepair(ctx, cp) },
+		Skip: func(ctx context.Context) (string, error) { return skipRepair(ctx, cp) },
 		Run: func(ctx context.Context) error {
 			k, err := cp.API(ctx)
 			if err != nil {
@@ -120,9 +98,6 @@ func repairService(title string, cp *controlplane.ControlPlane) step.Step {
 }
 
 func skipRepair(ctx context.Context, cp *controlplane.ControlPlane) (string, error) {
-	if !cp.Existed() {
-		return "a new cluster doesn't need this", nil
-	}
 	if cp.File.LoadBalancer.None || cp.Seed.Config.CPLB() || cp.Disables("endpoint-reconciler") { // k0s v1.36.3, cmd/controller
 		return "the API servers manage its endpoints", nil
 	}

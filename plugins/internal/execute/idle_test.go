@@ -1,4 +1,4 @@
-package operation
+package execute
 
 import (
 	"context"

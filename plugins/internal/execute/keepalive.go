@@ -1,4 +1,4 @@
-package hainit
+package execute
 
 import (
 	"context"
@@ -17,10 +17,8 @@ const policyDelay = 10 * time.Second
 
 // setKeepalive makes konnectivity's agents check their connections through the load balancer. Otherwise, an idle agent
 // only notices after an hour that the load balancer lost its power. Until then, API servers can't reach the workers.
-func setKeepalive(title string, cp *controlplane.ControlPlane) step.Step {
+func setKeepalive(cp *controlplane.ControlPlane) step.Step {
 	return step.Step{
-		ID:    "set-keepalive",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if cp.File.LoadBalancer.Ports.Konnectivity == 0 {
 				return "the controllers run without konnectivity", nil

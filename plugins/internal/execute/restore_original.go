@@ -1,4 +1,4 @@
-package harecover
+package execute
 
 import (
 	"context"
@@ -10,19 +10,20 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// checkGone returns an error for each way in which the restore would take over from a control plane that still runs:
-// through its address, its load balancers or its workers. A restore beside it, with its own address, is fine.
-func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []error {
+// checkOriginalIsGone returns an error for each way in which the restore would take over from a control plane that still
+// runs: through its address, its load balancers or its workers. A restore beside it, with its own address, is fine.
+func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
+	op := e.op
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	var checks []func(context.Context) error
 	isGone := func(from machine.Conn, address, fix string) {
 		checks = append(checks, func(ctx context.Context) error {
-			if alive, _ := r.servedBy(ctx, from, address); alive { // an error is the normal case
+			if alive, _ := servedBy(ctx, e.Backup, from, address); alive { // an error is the normal case
 				return fmt.Errorf("the backup's control plane still runs at %s: power off its controllers. To rehearse a "+
 					"restore, %s", address, fix)
 			}
@@ -39,11 +40,11 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 			return err
 		})
 	}
-	ours := r.restored && cp.Seed.Starts() || slices.ContainsFunc(r.replaced, (*controlplane.Controller).Starts)
+	ours := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.EtcdData && m.Starts() })
 	if !ours { // otherwise, the controllers in the file respond
-		addresses := []string{lb.Config.Address, r.config.VirtualAddress()}
-		if config.SameAddress(r.backup.Address(), lb.Config.Address) {
-			addresses = append(addresses, r.backup.Settings.PeerAddress()) // the load balancer may have failed
+		addresses := []string{lb.Config.Address, e.found.restore.config.VirtualAddress()}
+		if config.SameAddress(e.Backup.Address(), lb.Config.Address) {
+			addresses = append(addresses, e.Backup.Settings.PeerAddress()) // the load balancer may have failed
 		}
 		for _, address := range slices.DeleteFunc(addresses, func(a string) bool { return a == "" }) {
 			port := strconv.Itoa(lb.Config.Ports.KubeAPI)
@@ -61,10 +62,10 @@ func (r *restoration) checkGone(ctx context.Context, op *operation.Operation) []
 }
 
 // servedBy reports whether the server at an address has a certificate from the backup's CA, even an expired one.
-func (r *restoration) servedBy(ctx context.Context, from machine.Conn, address string) (bool, error) {
+func servedBy(ctx context.Context, file *backup.File, from machine.Conn, address string) (bool, error) {
 	certificate, err := machine.ServingCertificate(ctx, from, address)
 	if err != nil {
 		return false, fmt.Errorf("connecting to %s: %w", address, err)
 	}
-	return machine.SignedBy(certificate, r.backup.CA), nil
+	return machine.SignedBy(certificate, file.CA), nil
 }

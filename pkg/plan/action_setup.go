@@ -1,0 +1,268 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// This file has the actions that set up hosts.
+
+// PrepareHosts sets the hostname of new hosts, and copies the files in their entries.
+type PrepareHosts struct {
+	On
+	noEffect
+}
+
+// Describe implements Action.
+func (a PrepareHosts) Describe() Description {
+	return a.describe("prepare", "Set hostnames and copy files")
+}
+
+// CopyFiles gives controllers the files that their k0s.yaml names, from the members.
+type CopyFiles struct {
+	On
+	noEffect
+}
+
+// Describe implements Action.
+func (a CopyFiles) Describe() Description {
+	return a.describe("copy-files", "Copy files from the other controllers")
+}
+
+// RunHooks runs the commands that the cluster file has for hosts that a command sets up.
+type RunHooks struct {
+	On
+	noEffect
+	When string // "before" or "after"
+}
+
+// Describe implements Action.
+func (a RunHooks) Describe() Description {
+	return a.describe("hooks-"+a.When, `Run "`+a.When+`" hooks`)
+}
+
+// InstallK0s installs the k0s binary on new hosts.
+type InstallK0s struct {
+	On
+	noEffect
+}
+
+// Describe implements Action.
+func (a InstallK0s) Describe() Description {
+	return a.describe("install-k0s", "Install the k0s binary")
+}
+
+// InstallPackages is like InstallK0s. At the same time, it installs the packages that load balancers lack.
+type InstallPackages struct {
+	noEffect
+	Hosts []Host // that get k0s
+}
+
+// Describe implements Action.
+func (a InstallPackages) Describe() Description {
+	return Description{ID: "install-k0s", Title: "Install k0s and packages", Hosts: a.Hosts}
+}
+
+// CreateCluster starts the first controller of a new cluster.
+type CreateCluster struct{ On }
+
+// Describe implements Action.
+func (a CreateCluster) Describe() Description {
+	return a.describe("start-first", "Start the first controller")
+}
+
+func (a CreateCluster) effect(p prediction) {
+	p.eachController(a.Hosts, func(c *controller) {
+		c.CA, c.Disabled = "a new CA", false
+		p.makeOnlyMember(c)
+		p.start(c)
+	})
+}
+
+// StartControllers starts k0s on stopped members.
+type StartControllers struct{ On }
+
+// Describe implements Action.
+func (a StartControllers) Describe() Description { return a.describe("start-first", "Start k0s") }
+
+func (a StartControllers) effect(p prediction) { p.eachController(a.Hosts, p.start) }
+
+// AwaitAPI waits until the API servers are ready on the seed, and on the voters among the started controllers.
+type AwaitAPI struct {
+	noEffect
+	Started []Host
+}
+
+// Describe implements Action.
+func (AwaitAPI) Describe() Description {
+	return Description{ID: "await-api", Title: "Wait for the API"}
+}
+
+// AddExternalAddress writes the load balancer's address to the k0s.yaml of members, and restarts one after the other.
+type AddExternalAddress struct{ On }
+
+// Describe implements Action.
+func (a AddExternalAddress) Describe() Description {
+	return a.describe("add-external-address", "Add externalAddress to running controllers",
+		Consequence{Restarts, "k0s will restart on %s, which interrupts each API server for a few seconds.", a.Hosts})
+}
+
+func (a AddExternalAddress) effect(p prediction) {
+	p.eachController(a.Hosts, func(c *controller) { c.Bypasses = false })
+}
+
+// JoinControllers makes ready members of controllers, one after the other. It continues an interrupted join, and rolls
+// back a failed one.
+type JoinControllers struct{ On }
+
+// Describe implements Action.
+func (a JoinControllers) Describe() Description { return a.describe("join", "Join the controllers") }
+
+func (a JoinControllers) effect(p prediction) {
+	ca := p.CA()
+	p.eachController(a.Hosts, func(c *controller) {
+		members := slices.Clone(p.Etcd.Members)
+		if !isVoter(*c, members) {
+			dropData(c)
+			delete(p.Etcd.Views, c.MemberID)
+			member := p.memberFor(c)
+			members = append(filter(members, func(m etcd.Member) bool { return !m.HasAddress(c.Address) }), member)
+			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID}}
+			c.Disabled, c.Bypasses = false, false
+		}
+		c.CA, c.EtcdData, c.Token = ca, true, false
+		p.start(c)
+		p.setMembers(members)
+	})
+}
+
+// UpdatePeers writes the addresses of the other controllers to each k0s.yaml, for k0s's own load balancing with
+// unicast. It restarts one controller after the other.
+type UpdatePeers struct{ On }
+
+// Describe implements Action.
+func (a UpdatePeers) Describe() Description {
+	return a.describe("update-peers", "Update the unicast peers",
+		Consequence{Restarts, "k0s may restart on %s, to update the unicast peers.", a.Hosts})
+}
+
+func (a UpdatePeers) effect(p prediction) {
+	p.eachController(a.Hosts, func(c *controller) { c.StalePeers = false })
+}
+
+// JoinWorkers joins new workers, and starts stopped ones.
+type JoinWorkers struct{ On }
+
+// Describe implements Action.
+func (a JoinWorkers) Describe() Description { return a.describe("join-workers", "Join the workers") }
+
+func (a JoinWorkers) effect(p prediction) {
+	p.eachWorker(a.Hosts, func(w *worker) {
+		if w.Service = "active"; !w.Joined() {
+			w.Server, w.CA, w.Node = "the control plane's", p.CA(), w.Name
+			p.changeObjects(func(o *health.Objects) { o.Nodes = append(o.Nodes, kube.Node{Name: w.Node, Ready: true}) })
+		}
+	})
+}
+
+// RepointWorkers makes the kubelets of workers use the load balancer, one after the other.
+type RepointWorkers struct{ On }
+
+// Describe implements Action.
+func (a RepointWorkers) Describe() Description {
+	return a.describe("repoint-workers", "Point workers at the load balancer",
+		Consequence{Restarts, "k0s will restart on %s, to use the load balancer. Pods keep running.", a.Hosts})
+}
+
+func (a RepointWorkers) effect(p prediction) {
+	p.eachWorker(a.Hosts, func(w *worker) { w.Bypasses = false })
+}
+
+// ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.
+type ClearTokens struct{ On }
+
+// Describe implements Action.
+func (a ClearTokens) Describe() Description {
+	return a.describe("clear-tokens", "Clean up leftover join tokens")
+}
+
+func (a ClearTokens) effect(p prediction) {
+	p.eachController(a.Hosts, func(c *controller) { c.Token = false })
+}
+
+// AllowSyncer lets an installed syncer send traffic to all controllers, and copies its image to joining hosts.
+type AllowSyncer struct {
+	noEffect
+	Joining []Host
+}
+
+// Describe implements Action.
+func (a AllowSyncer) Describe() Description {
+	return Description{ID: "allow-syncer", Title: "Let the syncer use the new hosts", Hosts: a.Joining}
+}
+
+// AwaitWorkers waits until the Nodes of workers are ready.
+type AwaitWorkers struct{ noEffect }
+
+// Describe implements Action.
+func (AwaitWorkers) Describe() Description {
+	return Description{ID: "await-workers", Title: "Wait for the workers"}
+}
+
+// VerifyCluster waits until all controllers in the scope are ready members, and receive traffic.
+type VerifyCluster struct{ noEffect }
+
+// Describe implements Action.
+func (VerifyCluster) Describe() Description {
+	return Description{ID: "verify", Title: "Verify the cluster"}
+}
+
+// Configure compares a part of the cluster with the cluster file, and corrects it. That has no risk. The state doesn't
+// have these parts yet, so plans always contain the action, and the executor skips it if nothing differs.
+type Configure int
+
+// Parts to configure.
+const (
+	BalancerFirewall Configure = iota
+	SyncerHelper
+	ReservedServers // members receive traffic; the servers of other controllers are disabled
+	AllServers      // all controllers in the scope receive traffic
+	VirtualAddress
+	APIService
+	HealthCheckCertificate
+	KonnectivityKeepalive
+	BackupSchedule
+	Kubeconfig
+	KubeconfigRenewal
+	ConfigMap
+	Syncer
+	SyncerLabels
+	FileEntries
+)
+
+// Describe implements Action.
+func (part Configure) Describe() Description {
+	texts := [...][2]string{
+		BalancerFirewall:       {"allow-haproxy", "Allow HAProxy in SELinux and firewalls"},
+		SyncerHelper:           {"install-syncer-helper", "Install the syncer helper"},
+		ReservedServers:        {"configure-load-balancer", "Configure the load balancer"},
+		AllServers:             {"add-to-load-balancer", "Add them to the load balancer"},
+		VirtualAddress:         {"assign-address", "Assign the virtual address"},
+		APIService:             {"repair-kubernetes-default", "Point kubernetes.default at the load balancer"},
+		HealthCheckCertificate: {"issue-certificate", "Issue the health check certificate"},
+		KonnectivityKeepalive:  {"set-keepalive", "Set konnectivity's keepalive"},
+		BackupSchedule:         {"schedule-backups", "Set up scheduled backups"},
+		Kubeconfig:             {"write-kubeconfig", "Write the kubeconfig"},
+		KubeconfigRenewal:      {"renew-kubeconfig", "Renew your kubeconfig"},
+		ConfigMap:              {"update-configmap", "Update the kubectl-ha ConfigMap"},
+		Syncer:                 {"install-syncer", "Install the syncer"},
+		SyncerLabels:           {"label-nodes", "Label the Nodes for the syncer"},
+		FileEntries:            {"add-to-file", "Add them to the cluster file"},
+	}[part]
+	return Description{ID: texts[0], Title: texts[1]}
+}
+
+func (Configure) effect(prediction) {}

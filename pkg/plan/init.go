@@ -1,0 +1,244 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// Init is the goal of ha-init: the hosts and the load balancer in the cluster file form a cluster. Running hosts keep
+// their settings.
+type Init struct{}
+
+func (Init) next(s *health.Snapshot) Stage {
+	if problems := obstacles(s, "ha-init"); len(problems) > 0 {
+		return refuse(problems...)
+	}
+	stage := setUp(s, nil)
+	stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
+	return stage
+}
+
+// setUp plans everything that the cluster file has, apart from the ignored workers. The load balancer is set up while
+// the first controller starts. The other hosts need it, because join tokens contain its address.
+func setUp(s *health.Snapshot, ignored []Host) Stage {
+	stage := Stage{Last: true, Scope: Scope{Ignored: ignored}, Checks: []Check{
+		HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, BalancersCanBeSetUp, RoutesAreOpen, SyncerIsAvailable,
+	}}
+	stage.refuse(slices.Concat(balancersOutOfService(s), sshProblems(unreachable(s)), balancerProblems(s))...)
+	controllers := reachable(s)
+	if len(controllers) == 0 {
+		stage.chooseWorkers(s, false)
+		return stage
+	}
+	seed := chooseSeed(controllers)
+	stage.Scope.Seed = HostOf(seed.Host)
+	members := stage.findMembers(s, seed, controllers)
+	stage.postponeNewWorkers(s, seed, members)
+	workers := stage.chooseWorkers(s, hasCA(seed))
+	if hasCA(seed) && !slices.ContainsFunc(controllers, func(c controller) bool { return c.EtcdData || c.Starts() }) {
+		stage.Checks = append(stage.Checks, NoDataWasMovedAside) // k0s would create an empty cluster with the same CA
+	}
+
+	var (
+		fresh     = on(filter(controllers, isNew), filter(workers, isNewWorker)...)
+		stopped   = on(filter(members, func(c controller) bool { return !c.Running }))
+		bypassing = filter(members, func(c controller) bool { return c.Bypasses })
+		joining   = filter(except(controllers, seed), func(c controller) bool { return !isReady(c, stage.Scope.Members) })
+		peers     = withNewPeers(s, seed, controllers, members)
+	)
+	stage.checkRestarts(s, bypassing, peers)
+
+	stage.add(
+		PrepareHosts{On: fresh},
+		CopyFiles{On: on(filter(controllers, lacksFiles))},
+		RunHooks{On: fresh, When: "before"},
+		InstallPackages{Hosts: fresh.Hosts},
+		BalancerFirewall,
+		SyncerHelper,
+	)
+	stage.addIf(!hasCA(seed), CreateCluster{one(seed)})
+	stage.addIf(hasCA(seed), StartControllers{stopped})
+	stage.add(ReservedServers, VirtualAddress)
+	stage.addIf(len(stopped.Hosts) > 0 || !seed.Serving(), AwaitAPI{Started: stopped.Hosts})
+	stage.add(AddExternalAddress{on(bypassing)})
+	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
+	stage.add(
+		HealthCheckCertificate,
+		JoinControllers{on(joining)},
+		UpdatePeers{on(peers)},
+		AllServers,
+		KonnectivityKeepalive,
+		JoinWorkers{on(nil, filter(workers, needsStart)...)},
+		ClearTokens{on(controllers, workers...)},
+		BackupSchedule,
+		RepointWorkers{on(nil, filter(workers, func(w worker) bool { return w.Bypasses })...)},
+		Kubeconfig,
+		KubeconfigRenewal,
+		ConfigMap,
+		Syncer,
+		AwaitWorkers{},
+		VerifyCluster{},
+		RunHooks{On: on(controllers, workers...), When: "after"},
+		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
+	)
+	return stage
+}
+
+// obstacles returns the findings that keep a command from running, in the words of ha-status.
+func obstacles(s *health.Snapshot, command string) []error {
+	return append(health.Obstacles(s, command), health.InMaintenance(s)...).Errors()
+}
+
+// findMembers returns the controllers that are members. While k0s is stopped on the seed, every controller with etcd
+// data counts as one. In a new cluster, the seed is the first member.
+func (stage *Stage) findMembers(s *health.Snapshot, seed controller, controllers []controller) []controller {
+	isMember := func(c controller) bool { return c.ID == seed.ID || hasCA(seed) && hasCA(c) && c.EtcdData }
+	if !hasCA(seed) || !seed.Running {
+		return filter(controllers, isMember)
+	}
+	members, problems := membersOf(s, seed)
+	if len(problems) == 0 {
+		problems = stage.compareMembers(s, controllers, members, len(unreachable(s)) == 0)
+		isMember = func(c controller) bool { return c.ID == seed.ID || isVoter(c, members) }
+	}
+	if len(problems) == 0 && len(filter(controllers, isMember)) < len(controllers) {
+		// The stage completes the joins of controllers in the file, so their members aren't a problem.
+		others := filter(members, func(m etcd.Member) bool { return !m.Idle() || !runsAny(controllers, m) })
+		problems = slices.Concat(checkPeers(s, controllers, members), []error{s.Objects.CheckUpgrade()},
+			split(etcd.CanAdd(others, s.Etcd.AlarmTexts())))
+	}
+	stage.refuse(problems...)
+	return filter(controllers, isMember)
+}
+
+// compareMembers returns the reasons why the controllers don't match etcd's members, or why members that aren't among
+// them don't serve clients. Those members keep receiving traffic, and count toward etcd's quorum. complete is false if
+// hosts are unreachable, because they would look like members that aren't in the file.
+func (stage *Stage) compareMembers(s *health.Snapshot, controllers []controller, members []etcd.Member,
+	complete bool) []error {
+	problems := health.Misplaced(controllers, members, s.Selection)
+	if len(problems) > 0 || !complete {
+		return problems
+	}
+	stage.Scope.Members = members
+	for _, member := range otherVoters(controllers, members) {
+		causes := health.NotServing(s, member)
+		if c, _ := s.ControllerOf(member); len(causes) == 0 && !c.Listed {
+			stage.warn(fmt.Sprintf("controller %s (%s) isn't in the cluster file: it keeps receiving traffic, but "+
+				"this command doesn't manage it", member.Argument(), member.PeerHost()))
+		}
+		problems = append(problems, causes...)
+	}
+	return problems
+}
+
+// otherVoters returns the voters that none of the controllers runs.
+func otherVoters(controllers []controller, members []etcd.Member) []etcd.Member {
+	return filter(members, func(m etcd.Member) bool { return !m.Idle() && !runsAny(controllers, m) })
+}
+
+// checkPeers returns an error for each member whose unicast peers can't be updated if other controllers join.
+func checkPeers(s *health.Snapshot, controllers []controller, members []etcd.Member) []error {
+	var problems []error
+	for _, m := range filter(otherVoters(controllers, members), func(etcd.Member) bool { return s.Endpoint.Unicast }) {
+		problems = append(problems, fmt.Errorf("%s (%s): its %s has to list the new controllers as unicast peers: "+
+			"restore SSH access, and add the host to the cluster file", m.Argument(), m.PeerHost(), k0s.ConfigPath))
+	}
+	return problems
+}
+
+// withNewPeers returns the controllers whose unicast peers may change. A controller that joins a running cluster turns
+// on its load balancing once the others know it. Those of a new cluster know each other from the start.
+func withNewPeers(s *health.Snapshot, seed controller, controllers, members []controller) []controller {
+	switch {
+	case !s.Endpoint.Unicast || !hasCA(seed):
+		return nil
+	case len(members) < len(controllers), slices.ContainsFunc(controllers, func(c controller) bool { return c.StalePeers }):
+		return controllers
+	}
+	return nil
+}
+
+// checkRestarts refuses to restart running controllers if k0s's next leader could delete workloads. A control plane
+// that can't tolerate a failure still gets its new peer, because that may replace a dead controller.
+func (stage *Stage) checkRestarts(s *health.Snapshot, bypassing, withNewPeers []controller) {
+	converts := slices.ContainsFunc(bypassing, func(c controller) bool { return c.Service == "active" })
+	restarts := converts || len(withNewPeers) > 0 && etcd.Tolerates(etcd.Voters(s.Etcd.Members)) > 0
+	findings := health.LeaderChange(s)
+	if !restarts || len(findings) == 0 {
+		stage.warnOfWorkloads(s)
+		return
+	}
+	for i, f := range findings {
+		if converts && len(f.Otherwise) > 0 { // ha-update would ask for ha-init first
+			findings[i].Fix, findings[i].Otherwise = f.Otherwise, nil
+		}
+	}
+	stage.refuse(findings.Errors()...)
+}
+
+// chooseWorkers returns the workers that the stage works on. In a large cluster, a worker is often down, which must not
+// keep a command from working on all other hosts. But a new worker has to be reachable, because its address may be wrong.
+func (stage *Stage) chooseWorkers(s *health.Snapshot, clusterExists bool) []worker {
+	var chosen []worker
+	for _, w := range s.Workers {
+		h := HostOf(w.Host)
+		node, hasNode := s.NodeOf(w.Host)
+		unknown := s.Objects.Unknown != nil // the stage starts the API first, and then finds out
+		switch {
+		case h.In(stage.Scope.Ignored):
+		case s.WorkerOutOfService(w):
+			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
+			stage.warn(w.ID + " is out of service: continuing without this worker")
+		case w.SSH == nil:
+			chosen = append(chosen, w)
+			if w.Joined() && !unknown && !node.Ready {
+				stage.Scope.Tolerated = append(stage.Scope.Tolerated, h)
+			}
+		case !clusterExists:
+			stage.refuse(w.SSH.Err())
+		case hasNode || unknown:
+			stage.Scope.Tolerated = append(stage.Scope.Tolerated, h)
+			stage.warn(w.SSH.Text + ": continuing without this worker")
+		default:
+			stage.refuse(fmt.Errorf("%w: no Node has the address of this worker, so it seems to be new: bring it up, or "+
+				"remove it from the cluster file. If it's already in the cluster, set privateAddress to its Node's address",
+				w.SSH.Err()))
+		}
+	}
+	return chosen
+}
+
+// postponeNewWorkers leaves out the new workers if they'd be newer than a controller, which k0s doesn't support. The
+// stage still does everything else, because ha-update may need that.
+func (stage *Stage) postponeNewWorkers(s *health.Snapshot, seed controller, members []controller) {
+	older := filter(members, func(c controller) bool { return c.Running && k0s.Older(c.RunningVersion, seed.RunningVersion) })
+	if len(older) == 0 {
+		return
+	}
+	for _, w := range filter(s.Workers, func(w worker) bool { return w.SSH == nil && isNewWorker(w) }) {
+		stage.leaveOut(w, fmt.Errorf("%s: it would get k0s %s, but %s still runs %s: finish the upgrade with `%s`", w.ID,
+			seed.RunningVersion, older[0].Name, older[0].RunningVersion, s.Selection.Suggest("kubectl ha-update")))
+	}
+}
+
+// leaveOut continues without a worker that the goal includes.
+func (stage *Stage) leaveOut(w worker, reason error) {
+	stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
+	stage.Incomplete = append(stage.Incomplete, reason)
+	stage.warn(fmt.Sprintf("continuing without the worker %s", w.ID))
+}
+
+// isReady reports whether a controller is a voter whose API server works.
+func isReady(c controller, members []etcd.Member) bool {
+	return isVoter(c, members) && c.Running && c.Serving()
+}
+
+func lacksFiles(c controller) bool    { return !hasJoined(c) }
+func hasCheckpoint(c controller) bool { return c.Checkpoint != nil }
+func isNewWorker(w worker) bool       { return !w.Joined() }
+func needsStart(w worker) bool        { return !w.Joined() || w.Service != "active" }

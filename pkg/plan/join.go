@@ -1,0 +1,151 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// Join is the goal of ha-join: a running cluster has these hosts, too.
+type Join struct {
+	// Hosts has the IDs of the controllers and workers to add. If it's empty, all in the cluster file join.
+	Hosts []string
+}
+
+func (g Join) next(s *health.Snapshot) Stage {
+	if problems := obstacles(s, "ha-join"); len(problems) > 0 {
+		return refuse(problems...)
+	}
+	return grow(s, func(c controller) bool { return len(g.Hosts) == 0 || slices.Contains(g.Hosts, c.ID) })
+}
+
+// grow plans the joins of the wanted controllers, and of all workers in the state. The load balancer only sends traffic
+// to a controller once it's an etcd voter and its API server is ready.
+func grow(s *health.Snapshot, wanted func(controller) bool) Stage {
+	if len(reachable(s)) == 0 {
+		return refuse(sshProblems(unreachable(s))...)
+	}
+	seed := chooseSeed(reachable(s))
+	members, problems := membersOf(s, seed)
+	if len(problems) > 0 {
+		return refuse(problems...)
+	}
+	stage := Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}, Checks: []Check{
+		BalancersWork, HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
+	}}
+	controllers := stage.chooseControllers(s, members, wanted)
+	stage.refuse(stage.compareMembers(s, controllers, members, len(stage.Problems) == 0)...)
+	workers := stage.chooseWorkers(s, true)
+
+	var (
+		voters    = filter(controllers, func(c controller) bool { return isVoter(c, members) })
+		newcomers = filter(controllers, func(c controller) bool { return !isVoter(c, members) })
+		fresh     = on(filter(controllers, isNew), filter(workers, isNewWorker)...)
+		peers     = withNewPeers(s, seed, controllers, voters)
+	)
+	if len(newcomers) > 0 {
+		stage.refuse(checkPeers(s, controllers, members)...)
+	}
+	stage.refuse(slices.Concat(checkVoters(s, voters, newcomers, members), checkSettings(s, seed, voters))...)
+	stage.refuse(s.Objects.CheckIdle())
+	stage.checkRestarts(s, nil, peers)
+
+	stage.add(
+		PrepareHosts{On: fresh},
+		CopyFiles{On: on(filter(controllers, lacksFiles))},
+		RunHooks{On: fresh, When: "before"},
+		InstallK0s{On: fresh},
+		AllowSyncer{Joining: on(newcomers, workers...).Hosts},
+		JoinControllers{on(filter(except(controllers, seed), func(c controller) bool { return !isReady(c, members) }))},
+		UpdatePeers{on(peers)},
+		AllServers,
+		JoinWorkers{on(nil, filter(workers, needsStart)...)},
+		SyncerLabels,
+		ClearTokens{on(controllers, workers...)},
+		BackupSchedule,
+		ConfigMap,
+		FileEntries,
+		AwaitWorkers{},
+		VerifyCluster{},
+		RunHooks{On: on(controllers, workers...), When: "after"},
+		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
+	)
+	return stage
+}
+
+// chooseControllers returns the reachable controllers that are members or wanted. It tolerates members whose hosts are
+// unreachable over SSH if the API shows that they're healthy, so that other controllers can still join.
+func (stage *Stage) chooseControllers(s *health.Snapshot, members []etcd.Member,
+	wanted func(controller) bool) []controller {
+	var chosen []controller
+	for _, c := range filter(s.Controllers, func(c controller) bool { return c.Listed }) {
+		i := slices.IndexFunc(members, c.Runs)
+		switch {
+		case i < 0 && !wanted(c) && c.Address.IsValid(): // without an address, it could be any member
+			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(c.Host))
+		case c.SSH == nil:
+			chosen = append(chosen, c)
+		case i < 0 || members[i].Idle():
+			stage.refuse(c.SSH.Err())
+		case doubtAbout(c, members[i], s.Objects) != "":
+			stage.refuse(fmt.Errorf("%w: its API server isn't known to be healthy either: %s", c.SSH.Err(),
+				doubtAbout(c, members[i], s.Objects)))
+		default:
+			stage.Scope.Tolerated = append(stage.Scope.Tolerated, HostOf(c.Host))
+			stage.warn(c.SSH.Text + ": continuing, because its API server reports ready")
+		}
+	}
+	return chosen
+}
+
+// doubtAbout returns why a controller that SSH can't reach isn't known to be healthy, or "". A ready API server shows
+// that its etcd member serves linearizable reads, and so has applied all membership changes. The member's own alarms
+// aren't needed, because the seed's etcd reports those of the whole cluster.
+func doubtAbout(c controller, member etcd.Member, objects *health.Objects) string {
+	for _, o := range objects.EtcdMembers {
+		if member.HasAddress(o.PeerAddress) && !o.Joined {
+			return fmt.Sprintf("EtcdMember %s isn't Joined", o.Name)
+		}
+	}
+	switch {
+	case !c.Serves:
+		return "it doesn't respond"
+	case c.Doubt != nil:
+		return c.Doubt.Text
+	}
+	return ""
+}
+
+// checkVoters returns the reasons why etcd can't get another member. The members of newcomers don't have to be healthy,
+// and compareMembers checks the voters that the stage doesn't work on.
+func checkVoters(s *health.Snapshot, voters, newcomers []controller, members []etcd.Member) []error {
+	var ids []uint64
+	var joined []etcd.Member
+	for _, c := range voters {
+		member, _ := etcd.ByAddress(members, c.Address)
+		if ids = append(ids, member.ID); !c.Token { // otherwise, the stage waits for its API server
+			joined = append(joined, member)
+		}
+	}
+	exempt := func(m etcd.Member) bool { return runsAny(newcomers, m) || !m.Idle() && !runsAny(voters, m) }
+	return append(health.NotServing(s, joined...), split(etcd.CanGrow(s.Etcd.SeenBy(ids...), exempt))...)
+}
+
+// checkSettings returns an error for each voter that shows that an upgrade or ha-init is incomplete.
+func checkSettings(s *health.Snapshot, seed controller, voters []controller) []error {
+	var problems []error
+	for _, c := range voters {
+		if !k0s.SameVersion(c.Version, seed.Version) {
+			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with `%s`",
+				c.ID, c.Version, seed.ID, seed.Version, s.Selection.Suggest("kubectl ha-update")))
+		}
+		if c.Bypasses {
+			problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the address of the load balancer: run "+
+				"`%s` first", c.ID, s.Selection.Suggest("kubectl ha-init")))
+		}
+	}
+	return problems
+}

@@ -1,0 +1,172 @@
+// Package plan decides what a command does. Make takes the state of a cluster and a goal, and returns a plan, which is
+// plain data. The package can't do I/O, and .golangci.yml enforces that.
+//
+// Each goal has a file that reads like a runbook, such as recover.go. The actions are in the files action_*.go.
+// Package loop runs a plan, and plugins/internal/execute has the code that talks to the hosts.
+package plan
+
+import (
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+)
+
+// Goal says what should be true after a command.
+type Goal interface {
+	// next returns the stage that comes next in this state. If the goal is reached, the stage is empty.
+	next(s *health.Snapshot) Stage
+}
+
+// Plan is the stages that lead to a goal. Only the first one is planned from an observed state. The others are a
+// prediction, and are planned again before they run.
+type Plan []Stage
+
+// Stage is a list of actions that can run without another look at the cluster.
+type Stage struct {
+	// Problems are the reasons why the stage must not run. Checks can find more.
+	Problems []error
+	Warnings []string
+	Checks   []Check
+	Scope    Scope
+	Actions  []Action
+	// Incomplete are the parts of the goal that the stage leaves out. The command fails with them at its end.
+	Incomplete []error
+	// Last is set if the goal is reached after this stage.
+	Last bool
+}
+
+// Scope says which hosts take part in a stage. The others do, and have to work.
+type Scope struct {
+	// Seed is the controller whose etcd member and API server the actions use. It's zero if none is reachable.
+	Seed Host
+	// Ignored are left alone.
+	Ignored []Host
+	// Tolerated were down before the stage, which doesn't depend on them.
+	Tolerated []Host
+	// Members are etcd's members, or nil if they aren't known yet.
+	Members []etcd.Member
+	// WithoutAPI is set if the API doesn't work, or stops during the stage. The stage can't hold the Lease then.
+	WithoutAPI bool
+}
+
+// maxStages limits a prediction. No goal needs that many stages.
+const maxStages = 20
+
+// Make returns the plan that leads from the state to the goal. It doesn't change the state. The plan is empty if the
+// goal is reached. If the first stage has problems, the plan ends there.
+func Make(state *health.Snapshot, goal Goal) Plan {
+	if problems := checkOneCluster(state); len(problems) > 0 {
+		return Plan{refuse(problems...)}
+	}
+	var p Plan
+	for len(p) < maxStages {
+		stage := goal.next(state)
+		if len(stage.Actions) == 0 && (len(p) > 0 || len(stage.Problems) == 0) {
+			break
+		}
+		// A problem of a later stage doesn't prevent the first one: a control plane needs its quorum back, even if
+		// the other controllers can't join afterwards.
+		if p = append(p, stage); stage.Last || len(p[0].Problems) > 0 {
+			break
+		}
+		state = After(state, stage.Actions...)
+	}
+	return p
+}
+
+// refuse returns a stage that only has problems.
+func refuse(problems ...error) Stage { return Stage{Problems: problems} }
+
+// After returns the state that the actions lead to if nothing else happens. It doesn't change the given state.
+func After(state *health.Snapshot, actions ...Action) *health.Snapshot {
+	predicted := newPrediction(state)
+	for _, a := range actions {
+		a.effect(predicted)
+	}
+	return predicted.Snapshot
+}
+
+// Actions returns the actions of all stages.
+func (p Plan) Actions() []Action {
+	var all []Action
+	for _, stage := range p {
+		all = append(all, stage.Actions...)
+	}
+	return all
+}
+
+// Find returns the first action of a type in the plan.
+func Find[A Action](p Plan) (action A, found bool) {
+	for _, a := range p.Actions() {
+		if action, found = a.(A); found {
+			break
+		}
+	}
+	return action, found
+}
+
+// Consequences returns what the user has to know before the plan runs.
+func (p Plan) Consequences() []Consequence {
+	var all []Consequence
+	for _, a := range p.Actions() {
+		for _, c := range a.Describe().Consequences {
+			if len(c.Subjects) > 0 {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
+// Unseen returns the consequences that a plan which the user has seen didn't have.
+func (p Plan) Unseen(seen Plan) []Consequence {
+	known := seen.Consequences()
+	var unseen []Consequence
+	for _, c := range p.Consequences() {
+		c.Subjects = filter(c.Subjects, func(subject Host) bool {
+			return !slices.ContainsFunc(known, func(k Consequence) bool {
+				return k.Format == c.Format && subject.In(k.Subjects)
+			})
+		})
+		if len(c.Subjects) > 0 {
+			unseen = append(unseen, c)
+		}
+	}
+	return unseen
+}
+
+// ChangesNothing reports whether the stage leaves a state as it is. Its actions may still correct parts of the cluster
+// that the state doesn't have. See Configure.
+func (stage Stage) ChangesNothing(state *health.Snapshot) bool {
+	return len(Differences(After(state, stage.Actions...), state)) == 0
+}
+
+// add appends actions to the stage. It leaves out those that are for a list of hosts, if that list is empty.
+func (stage *Stage) add(actions ...Action) {
+	for _, a := range actions {
+		if list, isForHosts := a.(interface{ isEmpty() bool }); !isForHosts || !list.isEmpty() {
+			stage.Actions = append(stage.Actions, a)
+		}
+	}
+}
+
+// addIf appends actions to the stage if they're needed.
+func (stage *Stage) addIf(needed bool, actions ...Action) {
+	if needed {
+		stage.add(actions...)
+	}
+}
+
+func (stage *Stage) refuse(problems ...error) {
+	stage.Problems = append(stage.Problems, filter(problems, func(err error) bool { return err != nil })...)
+}
+
+func (stage *Stage) warn(text string) { stage.Warnings = append(stage.Warnings, text) }
+
+// warnOfWorkloads is for stages that differences between the controllers' manifests and charts must not prevent.
+func (stage *Stage) warnOfWorkloads(s *health.Snapshot) {
+	for _, f := range health.Removal(s) {
+		stage.warn(f.Error())
+	}
+}

@@ -1,0 +1,190 @@
+package plan
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// prediction is a copy of a state, which the effects of actions change. It shares what's behind pointers with the
+// original, so effects replace such values instead of changing them.
+type prediction struct{ *health.Snapshot }
+
+func newPrediction(state *health.Snapshot) prediction {
+	s := *state
+	s.Controllers, s.Workers = slices.Clone(s.Controllers), slices.Clone(s.Workers)
+	s.Etcd = etcd.NewState(slices.Collect(maps.Values(s.Etcd.Views)))
+	return prediction{&s}
+}
+
+// eachController calls a function for the controllers among the hosts.
+func (p prediction) eachController(hosts []Host, change func(*controller)) {
+	for i := range p.Controllers {
+		if HostOf(p.Controllers[i].Host).In(hosts) {
+			change(&p.Controllers[i])
+		}
+	}
+}
+
+// eachWorker calls a function for the workers among the hosts.
+func (p prediction) eachWorker(hosts []Host, change func(*worker)) {
+	for i := range p.Workers {
+		if HostOf(p.Workers[i].Host).In(hosts) {
+			change(&p.Workers[i])
+		}
+	}
+}
+
+// changeObjects changes a copy of the objects.
+func (p prediction) changeObjects(change func(*health.Objects)) {
+	objects := *p.Objects
+	objects.Nodes, objects.EtcdMembers = slices.Clone(objects.Nodes), slices.Clone(objects.EtcdMembers)
+	change(&objects)
+	p.Objects = &objects
+}
+
+// changeCheckpoint changes a copy of a controller's checkpoint.
+func changeCheckpoint(c *controller, change func(*k0s.Checkpoint)) {
+	if c.Checkpoint != nil {
+		checkpoint := *c.Checkpoint
+		change(&checkpoint)
+		c.Checkpoint = &checkpoint
+	}
+}
+
+// stop stops k0s on a controller. Its member list stays in its files.
+func (p prediction) stop(c *controller) {
+	if view, responds := p.Etcd.Views[c.MemberID]; responds {
+		c.Stored = &view
+	}
+	delete(p.Etcd.Views, c.MemberID)
+	c.MemberID, c.Running, c.AwaitsPeers = 0, false, false
+	c.API = &health.Cause{Kind: health.Failed, Text: "k0s is stopped"}
+	if c.Installed() {
+		c.Service = "inactive"
+	}
+	p.elect()
+}
+
+// start starts k0s on a controller that has etcd data.
+func (p prediction) start(c *controller) {
+	c.Service, c.Running, c.Missing = "active", true, nil
+	if _, responds := p.Etcd.Views[c.MemberID]; !responds {
+		if c.Stored == nil {
+			p.makeOnlyMember(c)
+		}
+		p.Etcd.Views[c.Stored.Status.ID] = *c.Stored
+		c.MemberID, c.Stored = c.Stored.Status.ID, nil
+	}
+	changeCheckpoint(c, func(checkpoint *k0s.Checkpoint) { checkpoint.Unchanged = false })
+	p.elect()
+}
+
+// memberFor returns the member that a controller has, or else a new one, at the controller's address.
+func (p prediction) memberFor(c *controller) etcd.Member {
+	member := etcd.Member{Name: c.Name, PeerURLs: []string{"https://" + etcd.PeerAt(c.Address)}}
+	if c.Stored != nil {
+		member.ID = c.Stored.Status.ID
+	} else { // etcd chooses the ID, so any other one will do
+		member.ID = uint64(1 + slices.IndexFunc(p.Controllers, func(other controller) bool { return other.ID == c.ID }))
+	}
+	return member
+}
+
+// makeOnlyMember gives a stopped controller data in which it's the only member.
+func (p prediction) makeOnlyMember(c *controller) {
+	member := p.memberFor(c)
+	c.EtcdData, c.Stored = true, &etcd.View{Status: etcd.Status{ID: member.ID}, Members: []etcd.Member{member}}
+}
+
+// setMembers gives all members that respond a new member list.
+func (p prediction) setMembers(members []etcd.Member) {
+	for id, view := range p.Etcd.Views {
+		view.Members = members
+		p.Etcd.Views[id] = view
+	}
+	p.elect()
+}
+
+// elect finds out which members have a quorum, and so which API servers work. It keeps the leader if it can.
+func (p prediction) elect() {
+	leader, views := p.Etcd.Leader(), p.Etcd.Views
+	for id, view := range views {
+		running := filter(view.Members, func(m etcd.Member) bool {
+			_, responds := views[m.ID]
+			return !m.Learner && (responds || slices.ContainsFunc(p.Controllers, func(c controller) bool {
+				return c.Serves && c.Runs(m)
+			}))
+		})
+		view.Status.Leader, view.ReadErr = 0, nil
+		if len(running) >= etcd.Quorum(etcd.Voters(view.Members)) {
+			view.Status.Leader = running[0].ID
+			if (etcd.Member{ID: leader}).In(running) {
+				view.Status.Leader = leader
+			}
+		}
+		views[id] = view
+	}
+	p.Etcd = etcd.NewState(slices.Collect(maps.Values(views)))
+	for i, c := range p.Controllers {
+		if view, responds := views[c.MemberID]; responds && view.HasQuorum() {
+			p.Controllers[i].API = nil
+		} else if responds {
+			p.Controllers[i].API = &health.Cause{Kind: health.Failed, Text: "its etcd has no leader"}
+		}
+	}
+	if p.Etcd.HasQuorum() && p.Objects.Unknown != nil {
+		p.Objects = new(health.Objects) // they can be read again, but what they'll say is unknown
+	}
+}
+
+// dropData takes etcd's data from a stopped controller, with the checkpoint in it.
+func dropData(c *controller) { c.EtcdData, c.Stored, c.Checkpoint = false, nil, nil }
+
+// Differences compares a predicted state with an observed one, in everything that effects predict. Tests use it to show
+// that the effects are right. It leaves out hosts that are unreachable in either state.
+func Differences(predicted, observed *health.Snapshot) []string {
+	expected, found := summarize(predicted), summarize(observed)
+	var lines []string
+	for _, subject := range slices.Sorted(maps.Keys(expected)) {
+		if text, known := found[subject]; known && text != expected[subject] {
+			lines = append(lines, fmt.Sprintf("%s: predicted %q, but observed %q", subject, expected[subject], text))
+		}
+	}
+	return lines
+}
+
+// summarize describes each reachable host, and etcd.
+func summarize(s *health.Snapshot) map[string]string {
+	texts := map[string]string{"etcd": fmt.Sprintf("quorum=%t", s.Etcd.HasQuorum())}
+	if s.Etcd.HasQuorum() {
+		var voters []string
+		for _, m := range filter(s.Etcd.Members, func(m etcd.Member) bool { return !m.Idle() }) {
+			voters = append(voters, m.PeerHost())
+		}
+		slices.Sort(voters)
+		texts["etcd"] += fmt.Sprint(" voters=", voters)
+	}
+	for _, c := range reachable(s) {
+		texts[c.ID] = fmt.Sprintf("CA=%t data=%t installed=%t started=%t serving=%t unfinished=%+v",
+			hasCA(c), c.EtcdData, c.Installed(), c.Starts(), c.Serving(), c.Unfinished())
+	}
+	for _, w := range filter(s.Workers, func(w worker) bool { return w.SSH == nil }) {
+		texts[w.ID] = fmt.Sprintf("joined=%t started=%t bypasses=%t", w.Joined(), w.Starts(), w.Bypasses)
+	}
+	return texts
+}
+
+// markNode sets a Node's value of kube.DrainAnnotation.
+func markNode(nodes []kube.Node, name, mark string) {
+	for i := range nodes {
+		if nodes[i].Name == name {
+			nodes[i].DrainedBy = mark
+		}
+	}
+}

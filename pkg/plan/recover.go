@@ -1,0 +1,159 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// Recover is the goal of ha-recover: etcd has a quorum again, with the most recent data of all reachable controllers.
+type Recover struct {
+	Began time.Time // when the command began
+}
+
+// next has two stages. First, the survivor becomes the only member. Then the other controllers join it.
+func (g Recover) next(s *health.Snapshot) Stage {
+	if len(reachable(s)) == 0 {
+		return refuse(sshProblems(unreachable(s))...)
+	}
+	if d := situationOf(s); !d.working() {
+		stage := g.takeOver(s, d)
+		stage.Checks = append(stage.Checks, ControllersAreOurs)
+		return stage
+	} else if awaited := on(d.awaited()).Hosts; len(awaited) > 0 {
+		return grow(s, func(c controller) bool { return HostOf(c.Host).In(awaited) })
+	}
+	return Stage{}
+}
+
+// takeOver makes the survivor the only member. The other controllers stop first, because together with unreachable
+// ones, they could get a quorum of their own. For the same reason, HAProxy sends them no requests.
+func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
+	r, err := d.choose(s.Selection, g.Began)
+	if err != nil {
+		return refuse(err)
+	}
+	survivor, stale := one(r.survivor.Controller), r.stale()
+	stage := Stage{Scope: Scope{
+		Seed:       survivor.Hosts[0],
+		Ignored:    on(except(append(reachable(s), unreachable(s)...), r.survivor.Controller)).Hosts,
+		WithoutAPI: !r.survivor.formed(),
+	}}
+	stage.warnOfWorkloads(s)
+
+	moved := r.survivor.MovedFrom.IsValid()
+	if !r.survivor.formed() {
+		stage.refuse(checkLost(s, r.survivor.Controller)...)
+		stage.Checks = []Check{SurvivorCanTakeOver}
+		stage.add(r.stop())
+		stage.addIf(moved, AllowSyncer{})
+		stage.add(RouteToSeed{}, CopyData{On: survivor, Began: r.began}, r.forceNewCluster())
+	}
+	stage.addIf(moved, WriteAddress{survivor})
+	stage.addIf(!r.survivor.formed() || !r.survivor.Running, StartControllers{survivor})
+	stage.add(AwaitAPI{})
+	stage.addIf(moved, AddSeed{})
+	stage.add(
+		DeleteStaleObjects{},
+		ConfigMap,
+		MoveDataAside{
+			On:          on(filter(stale, func(c controller) bool { return c.EtcdData || hasCA(c) })),
+			Checkpoints: r.checkpoints(),
+			WithData:    on(filter(stale, hasData)).Hosts,
+		},
+		ResetControllers{on(stale)},
+		VerifyAPI{Joining: on(stale).Hosts},
+	)
+	stage.Last = len(r.others) == 0
+	stage.addIf(stage.Last, DeleteCheckpoints{survivor})
+	stage.addIf(!stage.Last, WriteCheckpoint{On: survivor, Checkpoint: r.joiningCheckpoint()})
+	return stage
+}
+
+// checkLost returns an error for each controller that the recovery can't stop, although it isn't lost.
+func checkLost(s *health.Snapshot, survivor controller) []error {
+	var problems []error
+	for _, c := range s.Controllers {
+		switch {
+		case c.Listed && c.SSH != nil && (c.SSH.Kind != health.Unreachable || c.SSH.Connected):
+			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or "+
+				"power it off", c.SSH.Err()))
+		case !c.Listed && c.EtcdData && c.CA == survivor.CA:
+			problems = append(problems, fmt.Errorf("the member %s (%s) responds, so it isn't lost, and its data may be "+
+				"the most recent: add it to the cluster file, or power it off", c.Name, c.Target))
+		}
+	}
+	return problems
+}
+
+// recovery is the part that each controller has in a recovery.
+type recovery struct {
+	survivor Candidate
+	others   []Candidate   // reachable ones, which join again
+	members  []etcd.Member // before the recovery
+	began    time.Time     // of the first run
+}
+
+// stale returns the other controllers that have something of the previous control plane.
+func (r recovery) stale() []controller {
+	var stale []controller
+	for _, c := range r.others {
+		if hasCA(c.Controller) || c.EtcdData || c.Installed() {
+			stale = append(stale, c.Controller)
+		}
+	}
+	return stale
+}
+
+// stop returns the action that stops all reachable controllers. If an interrupted run has stopped some, there's no
+// rollback, because starting them again could start two control planes.
+func (r recovery) stop() StopControllers {
+	a := StopControllers{
+		On:          on(append(r.stale(), r.survivor.Controller)),
+		Checkpoints: r.checkpoints(), StaysEnabled: HostOf(r.survivor.Host),
+	}
+	if !slices.ContainsFunc(append(r.others, r.survivor), func(c Candidate) bool { return c.Data == Halted }) {
+		a.Rollback = a.Hosts
+	}
+	return a
+}
+
+// checkpoints say how recent each controller's data is, so that the next run knows it while k0s is stopped.
+func (r recovery) checkpoints() Checkpoints {
+	all := Checkpoints{}
+	for _, c := range append(slices.Clone(r.others), r.survivor) {
+		all[c.ID] = k0s.Checkpoint{
+			Cluster: r.survivor.CA, Began: r.began, EtcdCluster: c.View.Status.Cluster,
+			Member: c.member(), Index: c.index(), Members: r.members,
+			Survivor: r.survivor.member(), Isolated: c.isolated(),
+		}
+	}
+	return all
+}
+
+func (r recovery) forceNewCluster() ForceNewCluster {
+	a := ForceNewCluster{On: one(r.survivor.Controller), Checkpoint: r.checkpoints()[r.survivor.ID]}
+	a.Checkpoint.Isolated = true
+	a.Lost = filter(r.members, func(m etcd.Member) bool {
+		return !m.Learner && !slices.ContainsFunc(append(slices.Clone(r.others), r.survivor), func(c Candidate) bool {
+			if c.MovedFrom.IsValid() { // its new address can be that of a lost member
+				return c.member() == m.ID
+			}
+			return c.Runs(m)
+		})
+	})
+	return a
+}
+
+// joiningCheckpoint makes the next run only add the other controllers.
+func (r recovery) joiningCheckpoint() k0s.Checkpoint {
+	checkpoint := k0s.Checkpoint{Cluster: r.survivor.CA, Began: r.began}
+	for _, c := range r.others {
+		checkpoint.Joining = append(checkpoint.Joining, c.Target)
+	}
+	return checkpoint
+}

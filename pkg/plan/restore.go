@@ -1,0 +1,257 @@
+package plan
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+)
+
+// Restore is the goal of ha-recover --from-backup: the cluster in the file serves the data of a backup.
+type Restore struct {
+	Backup     Backup
+	Began      time.Time // when the command began
+	PoweredOff []string  // etcd members that aren't in the file, and that the user has confirmed to be off
+}
+
+// Backup is what the planner knows about a backup.
+type Backup struct {
+	CA       string // fingerprint of its cluster's CA
+	Snapshot []byte // checksum of its etcd snapshot
+	Origin   string // lines that say whose backup it is
+	// NewAddress is set if the cluster file gives the control plane another address than the backup's cluster had.
+	NewAddress bool
+}
+
+// next has three stages: one controller gets the data, then it serves the data, and then the rest is the same as for
+// Init. The checkpoint in the restored data says which stage comes next.
+func (g Restore) next(s *health.Snapshot) Stage {
+	if problems := append(sshProblems(unreachable(s)), balancerProblems(s)...); len(problems) > 0 {
+		return refuse(problems...)
+	}
+	if err := g.checkOrigin(s); err != nil { // the advice of other checks would be for the wrong cluster
+		return refuse(err)
+	}
+	switch seed, restored := g.restoredOn(s); {
+	case !restored:
+		return g.replaceData(s)
+	case seed.Checkpoint.Restoring:
+		return g.serveData(s, seed)
+	default:
+		return g.setUpOthers(s, seed)
+	}
+}
+
+// replaceData gives the seed the backup's data. Everything that takes long or may fail comes before k0s stops. No
+// controller has its previous data once the seed has the backup's.
+func (g Restore) replaceData(s *health.Snapshot) Stage {
+	controllers := reachable(s)
+	seed, replaced := chooseSeed(controllers), filter(controllers, hasData)
+	stage := restoreStage(seed)
+	checkpoint := k0s.Checkpoint{Cluster: g.Backup.CA, Began: g.Began, Restoring: true}
+	checkpoint.OutOfService = stage.findOutOfService(s)
+	stage.warnOfWorkloads(s)
+	stage.refuse(checkUnknownData(controllers)...)
+	if len(replaced) > 0 {
+		stage.refuse(g.checkUnlistedMembers(s)...)
+		stage.Checks = append(stage.Checks, ControllersAreOurs, HostsCanRejoin)
+	}
+	stage.Checks = append(stage.Checks, SeedHasRoom)
+
+	fresh := on(filter([]controller{seed}, isNew))
+	stop := StopControllers{
+		On:          on(filter(controllers, func(c controller) bool { return hasCA(c) && c.Installed() })),
+		Checkpoints: Checkpoints{},
+		Rollback:    on(filter(replaced, controller.Starts)).Hosts,
+	}
+	for _, h := range stop.Hosts {
+		stop.Checkpoints[h.ID] = checkpoint
+	}
+	checkpoint.Backup = g.Backup.Snapshot
+	stage.add(
+		PrepareHosts{On: fresh},
+		RunHooks{On: fresh, When: "before"},
+		InstallK0s{On: fresh},
+		StageVersion{On: on(filter(controllers, hasCA), stage.restartedWorkers(s)...)},
+		UnpackBackup{On: one(seed), Began: g.Began},
+		BackUpPresent{On: on(backupSource(s))},
+		stop,
+		MoveDataAside{On: on(controllers), WithData: on(replaced).Hosts},
+		ChangeVersion{On: on(filter(controllers, hasCA))},
+		RestoreData{On: one(seed), Checkpoint: checkpoint},
+	)
+	return stage
+}
+
+// serveData starts the seed, and corrects the objects that must not go back with the backup. The service comes after
+// the data, because k0s would otherwise create an empty cluster if the host reboots.
+func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
+	controllers := reachable(s)
+	stage := restoreStage(seed)
+	stage.findOutOfService(s)
+	workers := on(nil, stage.restartedWorkers(s)...)
+	outOfService := filter(s.Workers, func(w worker) bool { // if the API was down, a stopped k0s is the only sign
+		return HostOf(w.Host).In(stage.Scope.Ignored) || isStopped(w)
+	})
+	checkpoint := *seed.Checkpoint
+	checkpoint.Restoring, checkpoint.Restored, checkpoint.Unchanged = false, g.Began, false
+
+	stage.add(RestoreFiles{On: on(controllers)})
+	stage.addIf(!seed.Starts(), InstallService{one(seed)})
+	stage.addIf(!seed.Running, StartControllers{one(seed)})
+	stage.add(AwaitAPI{}, VerifyRestore{Began: checkpoint.Began}, EndOperations{})
+	stage.addIf(g.Backup.NewAddress, ForgetBalancers{})
+	stage.add(
+		DeleteStaleObjects{Returning: on(filter(controllers, hasCA)).Hosts},
+		ReplaceMarks{OutOfService: on(nil, outOfService...).Hosts},
+		StageVersion{On: workers}, // unless the first stage has done that
+		RestartWorkers{On: workers},
+		WriteCheckpoint{On: one(seed), Checkpoint: checkpoint},
+	)
+	return stage
+}
+
+// setUpOthers is like Init, but leaves out the workers that have no Node in the backup and don't run. It would take an
+// unreachable one for a new host, and start one that's out of service.
+func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
+	var left Stage
+	for _, w := range s.Workers {
+		switch _, hasNode := s.NodeOf(w.Host); {
+		case hasNode || s.Objects.Unknown != nil:
+		case isStopped(w) || slices.Contains(seed.Checkpoint.OutOfService, w.Target):
+			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))
+			left.warn(fmt.Sprintf("%s is out of service, but the backup has no Node to mark: `%s` would start k0s there",
+				w.ID, s.Selection.Suggest("kubectl ha-init")))
+		case w.SSH != nil:
+			left.leaveOut(w, fmt.Errorf("%w: fix that, restart k0s there, and run `%s`", w.SSH.Err(),
+				s.Selection.Suggest("kubectl ha-update")))
+		}
+	}
+	stage := setUp(s, left.Scope.Ignored)
+	stage.Checks = append(stage.Checks, BackupFitsHosts)
+	stage.Warnings = append(stage.Warnings, left.Warnings...)
+	stage.Incomplete = append(stage.Incomplete, left.Incomplete...)
+	return stage
+}
+
+// restoreStage returns what the first two stages have in common.
+func restoreStage(seed controller) Stage {
+	return Stage{
+		Scope:  Scope{Seed: HostOf(seed.Host), WithoutAPI: true},
+		Checks: []Check{HostsCanFormCluster, BackupFitsHosts, OriginalIsGone, BalancersAcceptHosts},
+	}
+}
+
+// resumeWithin is how long a rerun continues a restore that only has its last stage left. Later, the cluster is
+// probably in use, and the user expects the backup's data.
+const resumeWithin = time.Hour
+
+// restoredOn returns the controller on which an unfinished restore of this backup has put the data.
+func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
+	withData := filter(reachable(s), hasData)
+	i := slices.IndexFunc(withData, func(c controller) bool {
+		return c.Checkpoint != nil && c.CA == g.Backup.CA && bytes.Equal(c.Checkpoint.Backup, g.Backup.Snapshot) &&
+			(c.Checkpoint.Restoring || g.Began.Sub(c.Checkpoint.Restored).Abs() < resumeWithin)
+	})
+	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has
+	// created an empty etcd cluster.
+	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || s.Etcd.Split()
+	// A host that was reset after it joined can't join again, and etcd may need it for the quorum.
+	wasReset := func(c controller) bool { return !c.Starts() && c.LostData(s.Etcd.Members) }
+	if i < 0 || split || slices.ContainsFunc(reachable(s), wasReset) {
+		return controller{}, false
+	}
+	return withData[i], true
+}
+
+// findOutOfService returns the SSH addresses of the workers that are marked as out of service, and makes the stage leave
+// them alone. It refuses if a controller or load balancer is out of service, because the restore would start it.
+func (stage *Stage) findOutOfService(s *health.Snapshot) (addresses []string) {
+	isOut := s.WorkerOutOfService
+	interrupted := filter(reachable(s), func(c controller) bool { return c.Checkpoint.NeedsBackup() })
+	if len(interrupted) > 0 { // the marks in the cluster may be the backup's
+		isOut = func(w worker) bool { return slices.Contains(interrupted[0].Checkpoint.OutOfService, w.Target) }
+	} else {
+		stage.refuse(append(health.InMaintenance(s).Errors(), balancersOutOfService(s)...)...)
+	}
+	for _, w := range filter(s.Workers, isOut) {
+		addresses, stage.Scope.Ignored = append(addresses, w.Target), append(stage.Scope.Ignored, HostOf(w.Host))
+	}
+	return addresses
+}
+
+// restartedWorkers returns the workers that may need the backup's k0s version, or a restart.
+func (stage *Stage) restartedWorkers(s *health.Snapshot) []worker {
+	return filter(s.Workers, func(w worker) bool { return w.CA != "" && !HostOf(w.Host).In(stage.Scope.Ignored) })
+}
+
+// isStopped reports whether k0s is known not to run on a worker that has joined.
+func isStopped(w worker) bool { return w.Joined() && !w.Starts() }
+
+// backupSource returns the controller with the most recent data, or nothing if none can take a backup.
+func backupSource(s *health.Snapshot) []controller {
+	source, err := etcd.SnapshotSource(s.Etcd)
+	return filter(s.Controllers, func(c controller) bool { return err == nil && c.MemberID == source.ID && c.Running })
+}
+
+// checkOrigin returns an error if hosts belong to another cluster than the backup. Usually, it's the wrong backup.
+func (g Restore) checkOrigin(s *health.Snapshot) error {
+	isForeign := func(ca string) bool { return ca != "" && ca != g.Backup.CA }
+	var ids []string
+	for _, h := range on(
+		filter(reachable(s), func(c controller) bool { return isForeign(c.CA) }),
+		filter(s.Workers, func(w worker) bool { return isForeign(w.CA) })...,
+	).Hosts {
+		ids = append(ids, h.ID)
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other hosts in "+
+		"the cluster file", health.List(ids), g.Backup.Origin)
+}
+
+// checkUnknownData returns an error for each controller on which k0s has run for an unknown cluster.
+func checkUnknownData(controllers []controller) []error {
+	var problems []error
+	for _, c := range filter(controllers, func(c controller) bool { return !hasCA(c) && (c.EtcdData || c.Starts()) }) {
+		problems = append(problems, fmt.Errorf("%s: k0s has run there, but not as a controller of the backup's cluster "+
+			"with its data in dataDir: correct the cluster file", c.ID))
+	}
+	return problems
+}
+
+// checkUnlistedMembers returns an error for each etcd member that the restore couldn't stop, unless the user has
+// confirmed that it's powered off. Such a member would keep the present data.
+func (g Restore) checkUnlistedMembers(s *health.Snapshot) []error {
+	var problems []error
+	for _, member := range otherVoters(reachable(s), presentMembers(s)) {
+		if _, responds := s.Etcd.Views[member.ID]; responds {
+			problems = append(problems, fmt.Errorf("the etcd member %s runs, but isn't in the cluster file: add it", member))
+		} else if !slices.Contains(g.PoweredOff, member.Argument()) {
+			problems = append(problems, fmt.Errorf("the etcd member %s isn't in the cluster file, so it would keep the "+
+				"present data: add it. If it's powered off for good, rerun with --powered-off=%s", member,
+				shell.Word(member.Argument())))
+		}
+	}
+	return problems
+}
+
+// presentMembers returns etcd's members. If none responds, the list comes from the most recent files of a stopped one.
+func presentMembers(s *health.Snapshot) []etcd.Member {
+	if len(s.Etcd.Members) > 0 {
+		return s.Etcd.Members
+	}
+	var latest etcd.View
+	for _, c := range s.Controllers {
+		if c.Stored != nil && c.Stored.Status.Index >= latest.Status.Index {
+			latest = *c.Stored
+		}
+	}
+	return latest.Members
+}

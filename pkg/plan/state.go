@@ -1,0 +1,162 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+)
+
+// This file has the questions that all goals ask about a state.
+
+type (
+	controller = health.Controller
+	worker     = health.Worker
+)
+
+// filter returns the items that meet a condition. It doesn't change the list.
+func filter[T any](items []T, condition func(T) bool) []T {
+	var kept []T
+	for _, item := range items {
+		if condition(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}
+
+// HostOf returns how plans refer to a host.
+func HostOf(h health.Host) Host { return Host{ID: h.ID, Name: h.Name} }
+
+// on returns the list of hosts for an action.
+func on(controllers []controller, workers ...worker) On {
+	var o On
+	for _, c := range controllers {
+		o.Hosts = append(o.Hosts, HostOf(c.Host))
+	}
+	for _, w := range workers {
+		o.Hosts = append(o.Hosts, HostOf(w.Host))
+	}
+	return o
+}
+
+func one(c controller) On { return on([]controller{c}) }
+
+// reachable returns the controllers in the cluster file whose state is known.
+func reachable(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.SSH == nil })
+}
+
+// unreachable returns the other controllers in the cluster file.
+func unreachable(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.SSH != nil })
+}
+
+// except returns the controllers without one of them.
+func except(controllers []controller, left controller) []controller {
+	return filter(controllers, func(c controller) bool { return c.ID != left.ID })
+}
+
+// sshProblems returns why these controllers are unreachable.
+func sshProblems(controllers []controller) []error {
+	var problems []error
+	for _, c := range controllers {
+		problems = append(problems, c.SSH.Err())
+	}
+	return problems
+}
+
+// balancerProblems returns why load balancers are unreachable.
+func balancerProblems(s *health.Snapshot) []error {
+	var problems []error
+	for _, b := range s.Endpoint.Balancers {
+		if b.SSH != nil {
+			problems = append(problems, b.SSH.Err())
+		}
+	}
+	return problems
+}
+
+// balancersOutOfService returns a problem for each load balancer that ha-update has taken out of service.
+func balancersOutOfService(s *health.Snapshot) []error {
+	var addresses []string
+	for _, b := range s.Endpoint.Balancers {
+		addresses = append(addresses, b.Target)
+	}
+	return health.BalancersInMaintenance(s, addresses).Errors()
+}
+
+// checkOneCluster returns an error for each controller that belongs to another cluster than most. It doesn't say which
+// host is the wrong one, because most of the right ones may be unreachable.
+func checkOneCluster(s *health.Snapshot) []error {
+	listed := health.Snapshot{Controllers: reachable(s)}
+	ca := listed.CA()
+	ours := filter(listed.Controllers, func(c controller) bool { return c.CA == ca })
+	var problems []error
+	for _, c := range filter(listed.Controllers, func(c controller) bool { return c.CA != "" && c.CA != ca }) {
+		problems = append(problems, fmt.Errorf("%s: it belongs to a different cluster than %s: correct the cluster file",
+			c.ID, ours[0].ID))
+	}
+	return problems
+}
+
+// isNew reports whether a controller belongs to no cluster.
+func isNew(c controller) bool { return c.CA == "" && !c.Running }
+
+// hasCA reports whether a controller belongs to a cluster.
+func hasCA(c controller) bool { return c.CA != "" }
+
+func hasData(c controller) bool { return c.EtcdData }
+
+// hasJoined reports whether a controller has completed its join. A failed join leaves a token, or a CA without a
+// database.
+func hasJoined(c controller) bool { return c.CA != "" && c.EtcdData && !c.Token }
+
+// isVoter reports whether etcd has a voter at the controller's address.
+func isVoter(c controller, members []etcd.Member) bool {
+	member, found := etcd.ByAddress(members, c.Address)
+	return found && !member.Idle()
+}
+
+// runsAny reports whether one of the controllers runs the member.
+func runsAny(controllers []controller, member etcd.Member) bool {
+	return slices.ContainsFunc(controllers, func(c controller) bool { return c.Runs(member) })
+}
+
+// chooseSeed returns the controller that others join. It prefers ready members to running ones, those to stopped ones,
+// and those to other hosts. Among equals, it returns the first in the file. The list must not be empty.
+func chooseSeed(controllers []controller) controller {
+	for _, prefers := range []func(controller) bool{
+		func(c controller) bool { return hasJoined(c) && c.Serving() && c.Running },
+		func(c controller) bool { return hasJoined(c) && c.Running },
+		hasJoined,
+		hasCA,
+	} {
+		if i := slices.IndexFunc(controllers, prefers); i >= 0 {
+			return controllers[i]
+		}
+	}
+	return controllers[0]
+}
+
+// membersOf returns the seed's list of etcd members, or the reasons why the seed has none that's up to date.
+func membersOf(s *health.Snapshot, seed controller) ([]etcd.Member, []error) {
+	view := s.Etcd.Views[seed.MemberID]
+	switch {
+	case !view.HasQuorum():
+		return nil, health.NoQuorum(s)
+	case !seed.Running: // the actions need it for the API and the Lease
+		return nil, []error{fmt.Errorf("%s: `k0s status` doesn't respond: wait until k0s has started, or see `%s`",
+			seed.ID, seed.LogCommand())}
+	}
+	return view.Members, nil
+}
+
+// split returns the parts of an error from errors.Join.
+func split(err error) []error {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok { //nolint:errorlint // wrapped errors stay whole
+		return joined.Unwrap()
+	}
+	return []error{err}
+}

@@ -1,0 +1,174 @@
+package execute
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
+)
+
+// steps returns the steps that carry out the actions.
+func (e *Executor) steps(actions []plan.Action) []step.Step {
+	steps := make([]step.Step, len(actions))
+	for i, a := range actions {
+		steps[i] = e.step(a)
+		steps[i].ID, steps[i].Title = a.Describe().ID, a.Describe().Title
+	}
+	return steps
+}
+
+// step returns the code that carries out an action.
+func (e *Executor) step(action plan.Action) step.Step {
+	op := e.op
+	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
+	switch a := action.(type) {
+	case plan.Configure:
+		return e.configure(a)
+
+	// Setting up hosts.
+	case plan.PrepareHosts:
+		return machine.Prepare("", s, e.machines(a.Hosts))
+	case plan.CopyFiles:
+		return controlplane.CopyFiles("", cp)
+	case plan.RunHooks:
+		return machine.RunHooks("", s, e.machines(a.Hosts), a.When)
+	case plan.InstallK0s:
+		return machine.InstallK0s("", s, e.found.release)
+	case plan.InstallPackages:
+		return step.Together("", machine.InstallK0s("", s, e.found.release), loadbalancer.Install(lb))
+	case plan.CreateCluster:
+		return controlplane.Create(cp)
+	case plan.StartControllers:
+		return controlplane.Start(cp, e.Controllers(a.Hosts))
+	case plan.AwaitAPI:
+		return controlplane.AwaitAPI(cp, e.Controllers(a.Started))
+	case plan.AddExternalAddress:
+		return addExternalAddress(cp, lb, e.Controllers(a.Hosts), op.Hosts())
+	case plan.JoinControllers:
+		return controlplane.Join(cp, e.Controllers(a.Hosts))
+	case plan.UpdatePeers:
+		return controlplane.UpdatePeers("", cp)
+	case plan.JoinWorkers:
+		return controlplane.JoinWorkers("", cp, e.machines(a.Hosts))
+	case plan.RepointWorkers:
+		return repointWorkers(s, lb.Config, e.machines(a.Hosts))
+	case plan.ClearTokens:
+		return machine.ClearTokens("", s, e.machines(a.Hosts))
+	case plan.AllowSyncer:
+		return syncerinstall.Allow("", cp, lb, e.machines(a.Joining))
+	case plan.AwaitWorkers:
+		return op.AwaitWorkers("")
+	case plan.VerifyCluster:
+		return operation.Verify("", "", s, op.Health()...)
+
+	// Recovering.
+	case plan.StopControllers:
+		return e.stopControllers(a)
+	case plan.RouteToSeed:
+		return routeTo(lb, cp.Seed)
+	case plan.CopyData:
+		return copyData(e.controller(a.On), k0s.KeptDataPath(a.Began))
+	case plan.ForceNewCluster:
+		return e.forceNewCluster(a)
+	case plan.WriteAddress:
+		return writeAddress(cp, e.controller(a.On))
+	case plan.AddSeed:
+		return lb.Add("", "", cp.AllServers, nil)
+	case plan.DeleteStaleObjects:
+		return deleteStaleObjects(cp, e.Controllers(a.Returning))
+	case plan.MoveDataAside:
+		return e.moveDataAside(a)
+	case plan.ResetControllers:
+		return machine.Reset("", s, e.machines(a.Hosts), k0s.CNIDirs()...)
+	case plan.VerifyAPI:
+		return operation.Verify("", "", s, checkAPI(op, e.Controllers(a.Joining)))
+	case plan.WriteCheckpoint:
+		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
+			return m.K0s.WriteCheckpoint(ctx, a.Checkpoint)
+		})
+	case plan.DeleteCheckpoints:
+		return e.onEach(a.On, deleteCheckpoint)
+
+	// Restoring.
+	case plan.StageVersion:
+		return e.found.restore.binaries.stage(s, a.Hosts)
+	case plan.UnpackBackup:
+		return e.unpackBackup(a)
+	case plan.BackUpPresent:
+		return backUpPresent(cp, e.controller(a.On))
+	case plan.ChangeVersion:
+		return e.found.restore.binaries.change(s, a.Hosts)
+	case plan.RestoreData:
+		return e.restoreData(a)
+	case plan.RestoreFiles:
+		return restoreFiles(s, e.found.restore.files)
+	case plan.InstallService:
+		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
+			return cp.InstallRestored(ctx, m, e.Backup.Description)
+		})
+	case plan.VerifyRestore:
+		return e.verifyRestore(a)
+	case plan.EndOperations:
+		return endOperations(cp)
+	case plan.ForgetBalancers:
+		return forgetBalancers(cp)
+	case plan.ReplaceMarks:
+		return replaceMarks(cp, e.machines(a.OutOfService))
+	case plan.RestartWorkers:
+		return restartWorkers(cp, e.found.restore.binaries, e.machines(a.Hosts))
+	}
+	panic(fmt.Sprintf("no step for the action %T", action))
+}
+
+// configure returns the code that compares a part of the cluster with the cluster file, and corrects it.
+func (e *Executor) configure(part plan.Configure) step.Step {
+	op := e.op
+	cp, lb := op.ControlPlane, op.LoadBalancer
+	switch part {
+	case plan.BalancerFirewall:
+		return loadbalancer.AllowHAProxy("", lb)
+	case plan.SyncerHelper:
+		return syncerinstall.InstallHelper("", e.found.syncer)
+	case plan.ReservedServers:
+		return lb.Add("", "", cp.ReservedServers, nil)
+	case plan.AllServers:
+		return lb.Add("", "", cp.AllServers, cp.ReservedServers)
+	case plan.VirtualAddress:
+		return loadbalancer.AssignAddress("", lb)
+	case plan.APIService:
+		return repairService(cp)
+	case plan.HealthCheckCertificate:
+		return loadbalancer.IssueCertificate("", lb, cp.HealthCheckCertificate, cp.ReservedServers)
+	case plan.KonnectivityKeepalive:
+		return setKeepalive(cp)
+	case plan.BackupSchedule:
+		return controlplane.ScheduleBackups("", cp, nil)
+	case plan.Kubeconfig:
+		return writeKubeconfig(cp, e.Kubeconfig)
+	case plan.KubeconfigRenewal:
+		return operation.RenewKubeconfigs("", cp, op.ExpiringAdmins())
+	case plan.ConfigMap:
+		return controlplane.SaveHosts("", cp)
+	case plan.Syncer:
+		return syncerinstall.Install("", e.found.syncer)
+	case plan.SyncerLabels:
+		return syncerinstall.LabelNodes("", cp)
+	case plan.FileEntries:
+		return e.Entries.Add("")
+	}
+	panic(fmt.Sprintf("no step for %q", part.Describe().Title))
+}
+
+// onEach returns a step that calls a function for the controllers of an action, in parallel.
+func (e *Executor) onEach(on plan.On, run func(context.Context, *controlplane.Controller) error) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		return machine.Each(ctx, e.Controllers(on.Hosts), e.op.Settings.Parallel, run)
+	}}
+}

@@ -1,0 +1,48 @@
+package execute
+
+import (
+	"context"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+)
+
+// printPlan prints all stages. For the first one, it also asks the hosts what exactly would change.
+func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
+	var steps []step.Step
+	for i, stage := range p {
+		for _, a := range stage.Actions {
+			_, needsAPI := a.(plan.Configure)
+			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || onlyReadsFile(a) {
+				steps = append(steps, e.steps([]plan.Action{a})...)
+			} else {
+				steps = append(steps, step.Step{Title: a.Describe().Title})
+			}
+		}
+	}
+	planned, err := step.Plan(ctx, steps)
+	if err != nil {
+		return err
+	}
+	for i, a := range p.Actions() {
+		d := a.Describe()
+		for _, c := range (plan.Plan{{Actions: []plan.Action{a}}}).Consequences() {
+			planned[i].Detail = append(planned[i].Detail, c.String())
+		}
+		if len(planned[i].Detail) == 0 && len(d.Hosts) > 0 {
+			planned[i].Detail = []string{strings.Join(plan.Names(d.Hosts), ", ")}
+		}
+	}
+	return e.op.PrintPlanned(planned)
+}
+
+// onlyReadsFile reports whether the details of an action come from the cluster file, so that they're known before the
+// earlier stages have run. The plan has to show all commands from there that run as root.
+func onlyReadsFile(a plan.Action) bool {
+	switch a.(type) {
+	case plan.PrepareHosts, plan.RunHooks:
+		return true
+	}
+	return false
+}

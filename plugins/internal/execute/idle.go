@@ -1,0 +1,52 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// survey reports whether a plan has nothing to do, so that the command needs no lock. That's the case if the plan
+// changes nothing in the state, all its steps can be skipped, and the cluster is healthy. It then returns steps that only
+// say so. In doubt, there's something to do.
+func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step, idle bool) {
+	op, stage := e.op, p[0]
+	if len(p) > 1 || stage.Scope.WithoutAPI || len(op.ControlPlane.Unlisted) > 0 || !stage.ChangesNothing(e.state) {
+		return nil, false
+	}
+	skipped = e.steps(stage.Actions)
+	questions := []func() error{func() error { return op.CheckUnlocked(ctx) }}
+	checks := op.Health()
+	for i, c := range checks {
+		questions = append(questions, func() error {
+			text, err := c.Run(ctx)
+			checks[i].Run = func(context.Context) (string, error) { return text, nil }
+			return err
+		})
+	}
+	for i, s := range slices.Clone(skipped) {
+		switch {
+		case stage.Actions[i] == plan.VerifyCluster{}:
+			skipped[i] = operation.Verify(s.ID, s.Title, op.Settings, checks...)
+		case s.Skip == nil:
+			return nil, false
+		default:
+			questions = append(questions, func() error {
+				reason, err := s.Skip(ctx)
+				skipped[i] = s.SkipIf(func() string { return reason })
+				if reason == "" {
+					return errDue
+				}
+				return err
+			})
+		}
+	}
+	return skipped, host.Each(ctx, questions, 0, func(_ context.Context, ask func() error) error { return ask() }) == nil
+}
+
+var errDue = errors.New("a step has something to do")

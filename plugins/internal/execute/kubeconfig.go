@@ -1,0 +1,147 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+)
+
+// Kubeconfig is the file to which the command writes the cluster's admin kubeconfig.
+type Kubeconfig struct {
+	Path    string // empty for none
+	Context string // name of the cluster and its context in the file
+	Merge   bool   // the file may contain other clusters
+
+	ClusterFile kube.ClusterFile // to record in the context
+}
+
+// read reads the existing file. If it doesn't exist, read returns an empty configuration.
+func (k Kubeconfig) read() (*clientcmdapi.Config, error) {
+	content, err := clientcmd.LoadFromFile(k.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return clientcmdapi.NewConfig(), nil
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading %s: %w", k.Path, err)
+	}
+	return content, nil
+}
+
+// check returns an error if the file can't be written, or if that would overwrite another cluster's settings.
+func (k Kubeconfig) check(cp *controlplane.ControlPlane) []error {
+	if k.Path == "" {
+		return nil
+	}
+	present, err := k.read()
+	if err != nil {
+		return []error{err}
+	}
+	existing := present.Clusters[k.Context]
+	switch {
+	case existing == nil && len(present.Clusters) > 0 && !k.Merge:
+		return []error{fmt.Errorf("%s belongs to another cluster: choose another file with --write-kubeconfig, or use "+
+			"--merge-kubeconfig", k.Path)}
+	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.CA()):
+		return []error{fmt.Errorf("%s: its cluster %q has the server %s, not %s: rename one of them, or move the "+
+			"file away", k.Path, k.Context, existing.Server, cp.File.LoadBalancer.APIServer())}
+	}
+	if info, err := os.Stat(filepath.Dir(k.Path)); !k.Merge && (err != nil || !info.IsDir()) {
+		return []error{fmt.Errorf("%s: no such directory: choose another file with --write-kubeconfig", filepath.Dir(k.Path))}
+	}
+	return nil
+}
+
+// isAPIServer reports whether the server in a kubeconfig is the load balancer, or one of its hosts, whose address may
+// have been used before there was a virtual one.
+func isAPIServer(server string, lb *config.LoadBalancer) bool {
+	host, port := kube.ServerHost(server)
+	return (config.SameAddress(host, lb.Address) || lb.HasHost(host)) && port == strconv.Itoa(lb.Ports.KubeAPI)
+}
+
+// hasCA reports whether a kubeconfig is for the cluster whose CA has this fingerprint. Its server may be a controller,
+// from before there was a load balancer.
+func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
+	found, err := kube.Fingerprint(cluster.CertificateAuthorityData)
+	return err == nil && found == ca
+}
+
+// writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
+// there was none.
+func writeKubeconfig(cp *controlplane.ControlPlane, k Kubeconfig) step.Step {
+	named := func(text []byte, err error) (*clientcmdapi.Config, error) {
+		if err != nil {
+			return nil, err
+		}
+		return kube.Named(text, k.Context, cp.File.LoadBalancer.APIServer())
+	}
+	return step.Step{
+		Skip: func(ctx context.Context) (string, error) {
+			switch {
+			case k.Path == "":
+				return "disabled", nil
+			case !cp.Seed.Running():
+				return "", nil
+			}
+			present, err := k.read()
+			if err != nil {
+				return "", err
+			}
+			cluster, err := named(cp.Seed.K0s.AdminKubeconfig(ctx)) // it has the same CA, and is faster to get
+			if err != nil || !kube.SameCluster(present, cluster, k.Context) {
+				return "", err
+			}
+			if !kube.RecordedFile(present.Contexts[k.Context]).Equal(k.ClusterFile) {
+				return "", nil
+			}
+			return "already in " + k.Path, nil
+		},
+		Detail: func(context.Context) ([]string, error) {
+			line := fmt.Sprintf("%s: context %s, %s", k.Path, k.Context, cp.File.LoadBalancer.APIServer())
+			if k.ClusterFile.Path != "" {
+				line += ", cluster file " + k.ClusterFile.Path
+			}
+			return []string{line}, nil
+		},
+		Run: func(ctx context.Context) error {
+			cluster, err := named(cp.Seed.K0s.ExternalKubeconfig(ctx))
+			if err != nil {
+				return err
+			}
+			return k.add(cluster)
+		},
+	}
+}
+
+// add adds the cluster to the file, and records the cluster file. If the context already leads to the cluster, the
+// context keeps its user and namespace.
+func (k Kubeconfig) add(cluster *clientcmdapi.Config) error {
+	content, err := k.read()
+	if err != nil {
+		return err
+	}
+	if !kube.SameCluster(content, cluster, k.Context) {
+		content.Clusters[k.Context] = cluster.Clusters[k.Context]
+		content.Contexts[k.Context] = cluster.Contexts[k.Context]
+		user := cluster.Contexts[k.Context].AuthInfo
+		content.AuthInfos[user] = cluster.AuthInfos[user]
+	}
+	if err := k.ClusterFile.RecordIn(content.Contexts[k.Context]); err != nil {
+		return err
+	}
+	if content.CurrentContext == "" {
+		content.CurrentContext = k.Context
+	}
+	return kube.WriteKubeconfig(k.Path, content)
+}

@@ -103,7 +103,7 @@ standin: ## Test the lab's stand-in for k0s
 
 .PHONY: e2e
 e2e: build ## Run the end-to-end tests, except the slow ones (K0S_BINARY=/path/to/k0s, E2E_FLAGS='-run TestName')
-	$(GO) test -tags e2e -count=1 -timeout 3h -p 1 -parallel 1 -v $(E2E_FLAGS) $(E2E_PACKAGES)
+	KUBECTL_HA_CHECK_PREDICTIONS=1 $(GO) test -tags e2e -count=1 -timeout 3h -p 1 -parallel 1 -v $(E2E_FLAGS) $(E2E_PACKAGES)
 
 .PHONY: torture
 torture: ## Run the slow end-to-end tests

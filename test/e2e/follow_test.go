@@ -72,6 +72,7 @@ func (s *site) follow(plugin string, ids runbook, act func(moment string) (kill 
 	_, _ = io.Copy(io.Discard, stderr)
 	_ = command.Wait() // the exit code is returned below
 	r := result{stdout: stdout.String(), stderr: said, code: command.ProcessState.ExitCode(), took: time.Since(start)}
+	s.checkPredictions(r)
 	if r.code != -1 {
 		s.t.Logf("%s %s: exit code %d after %s\n%s%s", filepath.Base(plugin), strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	}

@@ -195,7 +195,19 @@ func (s *site) finish(command *exec.Cmd) result {
 	if usage, ok := command.ProcessState.SysUsage().(*syscall.Rusage); ok {
 		r.maxRSS = usage.Maxrss * 1024
 	}
+	s.checkPredictions(r)
 	return r
+}
+
+// checkPredictions fails if a stage has left another state than the plan has predicted. Commands only compare the two if
+// KUBECTL_HA_CHECK_PREDICTIONS is set, which `make e2e` does.
+func (s *site) checkPredictions(r result) {
+	s.t.Helper()
+	for line := range strings.Lines(r.stderr) {
+		if strings.HasPrefix(line, "wrong prediction:") {
+			s.t.Error(line)
+		}
+	}
 }
 
 // mustInit runs ha-init. If it fails, the test ends.

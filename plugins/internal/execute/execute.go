@@ -109,7 +109,7 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 	}
 	err = e.finish(c, p)
 	if err == nil && checksPredictions() {
-		_, err = e.Observe(ctx)
+		_, _ = e.Observe(ctx) // the command has succeeded, even if there's nothing to compare
 	}
 	return err
 }
@@ -169,15 +169,13 @@ func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	e.locks.hide(e.state)
 	if predicted := e.done.predicted; predicted != nil && checksPredictions() {
 		for _, line := range plan.Differences(predicted, e.state) {
-			e.op.Settings.Report.Warn(WrongPrediction + line)
+			fmt.Fprintln(e.op.Options.ErrOut, "wrong prediction:", line) // after the last stage, the progress has ended
 		}
 	}
 	e.done.predicted = nil
 	return e.state, ctx.Err()
 }
 
-// WrongPrediction begins the warning about a difference between the predicted state and the observed one.
-const WrongPrediction = "the prediction was wrong: "
 
 // checksPredictions reports whether the command compares each stage's predicted state with the observed one. The
 // end-to-end tests turn that on, because the simulator is only as good as the effects of the actions.

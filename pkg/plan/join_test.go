@@ -1,0 +1,73 @@
+package plan
+
+import (
+	"net/netip"
+	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+func joinCases() goalCases {
+	withUnicast := func(change func(draft)) func(draft) {
+		return func(d draft) { d.Endpoint.Unicast = true; change(d) }
+	}
+	return goalCases{
+		// Controllers receive traffic once they have joined.
+		"healthy": {1, 2, draft.addWorker, []string{
+			string(NodeNamesAreFree), "install-k0s(cp2 cp3 w2)", "join(cp2 cp3)", "add-to-load-balancer", "join-workers(w2)",
+			"clear-tokens", "await-workers", "verify", "!affects",
+		}},
+		"no cluster":        {0, 3, nil, []string{"refuse", "kubectl ha-init"}},
+		"k0s is stopped":    {1, 2, func(d draft) { d.stop(1) }, []string{"refuse", "systemctl start k0scontroller"}},
+		"k0s is starting":   {1, 2, func(d draft) { d.cp(1).Running = false }, []string{"refuse: cp1: `k0s status`"}},
+		"only new hosts":    {1, 2, func(d draft) { d.powerOff(1) }, []string{"refuse", "cp1: no route"}},
+		"a new host is off": {1, 2, func(d draft) { d.powerOff(3) }, []string{"refuse: cp3: no route"}},
+
+		"interrupted join":               {1, 2, func(d draft) { d.addLearner(2) }, []string{"join(cp2 cp3)"}},
+		"learner that isn't in the file": {1, 2, func(d draft) { d.addLearner(9) }, []string{"refuse", "still a learner"}},
+		"alarm":                          {1, 2, draft.raiseAlarm, []string{"refuse", "full"}},
+		"member with an error": {1, 2, func(d draft) {
+			d.changeView(func(v *etcd.View) { v.Status.Errors = []string{"disk failed"} }, 1)
+		}, []string{"refuse", "disk failed"}},
+		"API server that isn't ready": {1, 2, func(d draft) { d.cp(1).API = &health.Cause{Text: "500"} },
+			[]string{"refuse: the API server isn't ready on cp1"}},
+		"another operation": {1, 2, func(d draft) { d.Objects.Held = &kube.OperationHeldError{Holder: "anna@elsewhere"} },
+			[]string{"refuse", "anna@elsewhere"}},
+		"upgrade":                         {1, 2, func(d draft) { d.Objects.Upgrade = &health.Upgrade{} }, []string{"refuse", "upgrade"}},
+		"unreadable objects":              {1, 2, func(d draft) { d.Objects.Unknown = &health.Cause{Text: "forbidden"} }, []string{"refuse", "forbidden"}},
+		"no externalAddress":              {1, 2, func(d draft) { d.cp(1).Bypasses = true }, []string{"refuse: cp1: its externalAddress"}},
+		"another version":                 {2, 1, func(d draft) { d.cp(2).Version = "v1.35.0+k0s.0" }, []string{"refuse: cp2: it runs k0s v1.35.0"}},
+		"a new host gets another version": {2, 1, func(d draft) { d.cp(3).Version = "v1.30.0+k0s.0" }, []string{"join(cp3)"}},
+		"data of a removed member": {1, 1, func(d draft) { d.cp(2).CA, d.cp(2).EtcdData = draftCA, true },
+			[]string{"refuse", "ha-eject"}},
+
+		"only SSH fails":  {2, 1, func(d draft) { d.loseSSH(2) }, []string{"warn: cp2: no route", "tolerated(cp2)", "join(cp3)"}},
+		"a member is off": {3, 1, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},
+		"its API server isn't ready": {2, 1, func(d draft) { d.loseSSH(2); d.cp(2).Doubt = &health.Cause{Text: "/readyz"} },
+			[]string{"refuse: cp2: no route", "/readyz"}},
+		"it has left": {2, 1, func(d draft) {
+			d.loseSSH(2)
+			d.Objects.EtcdMembers = []kube.EtcdMember{{Name: "cp2", PeerAddress: d.cp(2).Address}}
+		}, []string{"refuse: cp2: no route", "isn't Joined"}},
+		"it's a learner": {1, 2, func(d draft) { d.addLearner(2); d.loseSSH(2) }, []string{"refuse: cp2: no route"}},
+
+		"a unicast peer can't be updated":   {2, 1, withUnicast(func(d draft) { d.loseSSH(2) }), []string{"refuse: cp2", "unicast peers"}},
+		"restarts with different manifests": {3, 1, withUnicast(draft.divergeManifests), []string{"refuse"}},
+		// The new peer may replace a dead controller.
+		"restarts of a fragile control plane": {2, 1, withUnicast(draft.divergeManifests), []string{"update-peers(cp1 cp2 cp3)"}},
+	}
+}
+
+func TestJoinPlan(t *testing.T) { joinCases().run(t, Join{}) }
+
+func TestJoinLeavesOtherHostsAlone(t *testing.T) {
+	goalCases{
+		"a new one":          {1, 2, nil, []string{"ignored(cp3)", "join(cp2)"}},
+		"an unreachable one": {1, 2, func(d draft) { d.powerOff(3) }, []string{"ignored(cp3)", "join(cp2)"}},
+		"one that may be a member": {1, 2, func(d draft) { d.powerOff(3); d.cp(3).Address = netip.Addr{} },
+			[]string{"refuse: cp3: no route"}},
+		"a member that's down": {3, 0, func(d draft) { d.powerOff(3) }, []string{"refuse: cp3: no route"}},
+	}.run(t, Join{Hosts: []string{"cp2"}})
+}

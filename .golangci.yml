@@ -177,7 +177,7 @@ linters:
       - path: _test\.go
         linters: [errcheck, errorlint, forbidigo, gochecknoglobals, gocritic, ineffassign, unparam]
       # k0s still uses the deprecated Endpoints for the Service kubernetes.
-      - path: (pkg/kube/endpoints|plugins/hainit/convert_test)
+      - path: (pkg/kube/endpoints|plugins/internal/execute/convert_test)
         text: SA1019
       # One comment can describe several constants.
       - linters: [revive]

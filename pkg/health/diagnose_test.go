@@ -67,7 +67,7 @@ func (s healthy) eachServer(i int, change func(*haproxy.ServerState)) {
 
 // failAPI stops an API server, which HAProxy notices.
 func (s healthy) failAPI(i int) {
-	s.Controllers[i].API = &Cause{Failed, "connection refused"}
+	s.Controllers[i].API = &Cause{Kind: Failed, Text: "connection refused"}
 	s.eachServer(i, func(server *haproxy.ServerState) { server.Status, server.CheckText = "DOWN", "L4CON" })
 }
 
@@ -92,7 +92,7 @@ func (s healthy) loseQuorum() {
 		s.failAPI(i)
 		s.Controllers[i].Missing = []string{"kube-scheduler"}
 	}
-	s.Objects = &Objects{Unknown: &Cause{Unreachable, "no API server is ready"}}
+	s.Objects = &Objects{Unknown: &Cause{Kind: Unreachable, Text: "no API server is ready"}}
 }
 
 func (s healthy) stop(indexes ...int) {
@@ -106,7 +106,7 @@ func (s healthy) powerOff(indexes ...int) {
 	s.failEtcd(indexes...)
 	for _, i := range indexes {
 		c := s.Controllers[i]
-		host := Host{Name: c.Target, Target: c.Target, SSH: &Cause{Unreachable, "no route to host"}}
+		host := Host{Name: c.Target, Target: c.Target, SSH: &Cause{Kind: Unreachable, Text: "no route to host"}}
 		s.Controllers[i] = Controller{Host: host, Address: c.Address, Listed: true}
 	}
 }
@@ -165,7 +165,7 @@ func (s healthy) addSyncer(result string, renewed time.Duration, servers ...kube
 func (s healthy) addWorker(node kube.Node, host Host) {
 	node.Name, host.Name, host.Node = "w1", "w1", "w1"
 	host.ClockOffset = s.Controllers[0].ClockOffset
-	s.Objects.Nodes, s.Workers = append(s.Objects.Nodes, node), append(s.Workers, host)
+	s.Objects.Nodes, s.Workers = append(s.Objects.Nodes, node), append(s.Workers, Worker{Host: host})
 }
 
 // forwarding replaces HAProxy with a load balancer that doesn't forward a port to the controllers with these indexes.
@@ -191,7 +191,7 @@ type situation struct {
 }
 
 func situations() []situation {
-	refused := &Cause{Failed, "connection refused"}
+	refused := &Cause{Kind: Failed, Text: "connection refused"}
 	return []situation{
 		{"healthy", "", func(healthy) {}},
 		{"new hosts", NoControlPlane, func(s healthy) { s.wipe(0); s.wipe(1); s.wipe(2); s.balancer().Running = false }},
@@ -231,7 +231,7 @@ func situations() []situation {
 			s.powerOff(0)
 		}},
 		{"a worker is off for maintenance", Maintenance, func(s healthy) {
-			s.Workers = []Host{{Name: "w1", Node: "w1", SSH: &Cause{Unreachable, "no route to host"}}}
+			s.Workers = []Worker{{Host: Host{Name: "w1", Node: "w1", SSH: &Cause{Kind: Unreachable, Text: "no route to host"}}}}
 			s.Objects.Nodes = []kube.Node{{Name: "w1", DrainedBy: MaintenanceMark}}
 		}},
 		{"a worker can't mark a controller", K0sStopped, func(s healthy) {
@@ -375,7 +375,7 @@ func situations() []situation {
 		{"the file has an older k0s", SettingsDiffer, func(s healthy) { s.differ(0); s.Settings.Newer = "v1.36.3+k0s.2" }},
 
 		{"the load balancer is off", BalancerDown, func(s healthy) {
-			s.balancer().SSH, s.Endpoint.Reach = &Cause{Unreachable, "no route to host"}, refused
+			s.balancer().SSH, s.Endpoint.Reach = &Cause{Kind: Unreachable, Text: "no route to host"}, refused
 			s.addWorker(kube.Node{}, Host{Service: "active"})
 			s.addSyncer("error", 0)
 		}},
@@ -428,7 +428,7 @@ func situations() []situation {
 			s.Objects.Releases = []k0s.Release{{Chart: k0s.Chart{Name: "ingress"}, Installed: "4.11.2"}}
 			s.Controllers[1].Workloads.Static = true
 		}},
-		{"the user may not list objects", NotChecked, func(s healthy) { s.Objects = &Objects{Unknown: &Cause{Failed, "forbidden"}} }},
+		{"the user may not list objects", NotChecked, func(s healthy) { s.Objects = &Objects{Unknown: &Cause{Kind: Failed, Text: "forbidden"}} }},
 	}
 }
 

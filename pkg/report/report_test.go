@@ -240,3 +240,14 @@ func TestConcurrentUse(t *testing.T) {
 		r.Info("after the end")
 	}
 }
+
+func TestEachWarningIsShownOnce(t *testing.T) {
+	var out bytes.Buffer
+	r := New(&out, Options{Mode: ModePlain})
+	for _, text := range []string{"first", "second", "first"} {
+		r.Warn(text)
+	}
+	if err := r.Close(); err != nil || strings.Count(out.String(), "first") != 1 || !strings.Contains(out.String(), "second") {
+		t.Errorf("got %v and:\n%s", err, &out)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -47,7 +48,7 @@ func TestRunSkipsFinishedSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if result.Changed != 2 || result.Skipped != 1 {
+	if result.Changed != 2 || result.Steps != 4 {
 		t.Errorf("got %+v", result)
 	}
 	want := []string{"start 0/4 a", "run a", "done 0/4 a", "skip 1/4 b: already there", "start 2/4 c", "run c", "done 2/4 c",
@@ -59,9 +60,9 @@ func TestRunSkipsFinishedSteps(t *testing.T) {
 
 func TestResult(t *testing.T) {
 	for want, result := range map[string]Result{
-		"Nothing changed": {Skipped: 7},
+		"Nothing changed": {Steps: 7},
 		"Done in 1.0s":    {Changed: 1, Elapsed: time.Second},
-		"Done in 112.1s":  {Changed: 2, Skipped: 7, Elapsed: 112149 * time.Millisecond},
+		"Done in 112.1s":  {Changed: 2, Steps: 7, Elapsed: 112149 * time.Millisecond},
 	} {
 		if got := result.String(); got != want {
 			t.Errorf("got %q, want %q", got, want)
@@ -186,5 +187,23 @@ func TestTogether(t *testing.T) {
 		if err := s.Run(t.Context()); reason != c.reason || !errors.Is(err, c.err) {
 			t.Errorf("%s: got %q, %v", name, reason, err)
 		}
+	}
+}
+
+func TestNumbered(t *testing.T) {
+	d := &diary{}
+	_, err := Run(t.Context(), []Step{
+		{Title: "a", Run: do(d, "run a", nil)},
+		{Title: "b", Skip: skip("done")},
+		{Title: "c", Run: do(d, "run c", errors.New("broken"))},
+	}, Numbered{Observer: d, Before: 2, After: 4})
+	var numbers []string
+	for _, line := range d.lines {
+		if number := strings.Fields(line)[1]; strings.Contains(number, "/") {
+			numbers = append(numbers, number)
+		}
+	}
+	if want := []string{"2/9", "2/9", "3/9", "4/9", "4/9"}; err == nil || !slices.Equal(numbers, want) {
+		t.Errorf("got %q, %v", d.lines, err)
 	}
 }

@@ -2,6 +2,7 @@ package hainit
 
 import (
 	"bytes"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,15 +12,12 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -128,12 +126,6 @@ func TestLoadBalancerFlag(t *testing.T) {
 	}
 }
 
-// Join tokens and kubeconfigs contain the load balancer's address, so HAProxy has to work first.
-func TestOrder(t *testing.T) {
-	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, steps(op, new(machine.Release), new(syncerinstall.Installation), kubeconfig{}), "install-k0s", "start-first", "configure-load-balancer", "await-api", "join", "add-to-load-balancer", "verify")
-}
-
 func TestSummary(t *testing.T) {
 	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
 	o.File = filepath.Join(t.TempDir(), "cluster.yaml")
@@ -165,4 +157,22 @@ func TestSummary(t *testing.T) {
 		changed.summary(&all, op, c.result)
 	}
 	golden.Compare(t, "summary", all.String())
+}
+
+func TestConfirmRestart(t *testing.T) {
+	cp1 := plan.On{Hosts: []plan.Host{{Name: "cp1"}}}
+	for name, c := range map[string]struct {
+		action plan.Action
+		yes    bool
+		code   int
+	}{
+		"running controllers": {plan.AddExternalAddress{On: cp1}, false, cli.ExitRefused},
+		"--yes":               {plan.AddExternalAddress{On: cp1}, true, cli.ExitDone},
+		"nothing to convert":  {plan.JoinControllers{On: cp1}, false, cli.ExitDone},
+	} {
+		confirmer := &cli.Confirmer{Out: io.Discard, Yes: c.yes}
+		if err := confirmRestart(t.Context(), confirmer, plan.Plan{{Actions: []plan.Action{c.action}}}); cli.ExitCode(err) != c.code {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
 }

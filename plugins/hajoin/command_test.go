@@ -6,18 +6,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
@@ -153,52 +150,11 @@ func TestComplete(t *testing.T) {
 	}
 }
 
-// Controllers receive traffic once they have joined.
-func TestOrder(t *testing.T) {
+func TestSummary(t *testing.T) {
 	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	steptest.Order(t, op.JoinSteps(operation.Join{Release: new(machine.Release)}, operation.Entries{}),
-		"install-k0s", "join", "add-to-load-balancer", "join-workers", "clear-tokens", "await-workers", "verify")
-}
-
-func TestJoinNeedsRunningControlPlane(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(w *machinetest.World)
-		says   []string
-	}{
-		"new hosts": {func(*machinetest.World) {}, []string{"found 1 problem", "kubectl ha-init"}},
-		"control plane is down": {func(w *machinetest.World) {
-			w.ControlPlane("10.10.0.2")
-			w.Stop("10.10.0.2")
-		}, []string{"systemctl start k0scontroller"}},
-		"no reachable host":            {func(w *machinetest.World) { clear(w.Hosts) }, []string{"found 3 problems", "connecting to root@10.10.0.2:22: no route to host"}},
-		"only new hosts are reachable": {func(w *machinetest.World) { delete(w.Hosts, "10.10.0.2") }, []string{"connecting to root@10.10.0.2:22"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "    - {role: worker, ssh: {address: 10.10.20.2, user: root}}\n", "", 1))
-			c.change(w)
-			err := operationtest.New(t, w, nil, nil).Grow(t.Context(), operation.Growth{}, operation.Entries{})
-			for _, says := range c.says {
-				if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
-					t.Errorf("got %v, want %s", err, says)
-				}
-			}
-		})
-	}
-}
-
-func TestCheckReportsAllProblems(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
-	w.Hosts["10.10.1.2"].State.ListeningTCP[2380] = "socat"
-	w.JoinWorker("10.10.20.2", "https://10.10.9.9:6443", machinetest.OtherCA)
-	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
-	e.Complaints = []string{"disk failed"}
-	client, dynamic := kubetest.New()
-	op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
-	err := op.Grow(t.Context(), operation.Growth{}, operation.Entries{})
-	for _, says := range []string{"port 2380", "disk failed", "its HAProxy isn't configured", "belongs to another cluster"} {
-		if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
-			t.Errorf("got %v, want %s", err, says)
-		}
-	}
+	op.Options.File = "cluster.yaml"
+	p := plan.Plan{{Actions: []plan.Action{plan.JoinControllers{On: plan.On{Hosts: []plan.Host{{Name: "cp3"}}}}}}}
+	var out bytes.Buffer
+	summary(&out, op, p, step.Result{Changed: 1, Elapsed: 12 * time.Second})
+	golden.Compare(t, "summary", out.String())
 }

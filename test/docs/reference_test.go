@@ -30,7 +30,7 @@ func commands() []*cobra.Command {
 	streams := genericiooptions.NewTestIOStreamsDiscard()
 	return []*cobra.Command{
 		hainit.New(streams), hajoin.New(streams), haeject.New(streams), haupdate.New(streams), hastatus.New(streams),
-		habackup.New(streams), harecover.New(streams, nil), hareset.New(streams), etcdmembers.New(streams),
+		habackup.New(streams), harecover.New(streams), hareset.New(streams), etcdmembers.New(streams),
 	}
 }
 

@@ -21,7 +21,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
@@ -47,12 +46,15 @@ func inspect(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kube.
 	return cp
 }
 
-// observe returns a snapshot with these objects.
-func observe(t *testing.T, cp *ControlPlane, objects health.Objects) *health.Snapshot {
+// observed is like inspect, but also takes a snapshot.
+func observed(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kube.Cluster) *ControlPlane {
 	t.Helper()
-	s := cp.Observe(t.Context(), nil)
-	s.Objects = &objects
-	return s
+	cp := inspect(t, w, e, api)
+	cp.Observe(t.Context(), nil)
+	for _, h := range w.Hosts {
+		h.Forget()
+	}
+	return cp
 }
 
 // only makes the other controllers leave.
@@ -407,7 +409,7 @@ func TestCompareMembers(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := inspect(t, w, etcdtest.New(), nil)
+			s := observed(t, w, etcdtest.New(), nil)
 			machinetest.ExpectProblems(t, s.CompareMembers(c.members), c.want...)
 			var voters, unlisted []string
 			for _, m := range s.Controllers() {
@@ -430,36 +432,20 @@ func TestCompareMembers(t *testing.T) {
 	t.Run("data of a removed member", func(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2", "10.10.1.2")
-		machinetest.ExpectProblems(t, inspect(t, w, etcdtest.New(), nil).CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}),
-			"root@10.10.1.2:22: found data in /var/lib/k0s of an etcd member that the cluster no longer has")
+		machinetest.ExpectProblems(t, observed(t, w, etcdtest.New(), nil).CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2")}),
+			"root@10.10.1.2:22: found the data of an etcd member that the cluster no longer has")
 	})
 
 	t.Run("unreachable controller isn't unlisted", func(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2")
 		delete(w.Hosts, "10.10.1.2")
-		s := inspect(t, w, etcdtest.New(), nil)
+		s := observed(t, w, etcdtest.New(), nil)
 		machinetest.ExpectProblems(t, s.CompareMembers([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")}))
 		if len(s.Unlisted) > 0 {
 			t.Errorf("got unlisted members %v", s.Unlisted)
 		}
 	})
-}
-
-func TestUnlistedMembersMustRespond(t *testing.T) {
-	w := machinetest.New(t, machinetest.ClusterFile)
-	w.ControlPlane("10.10.0.2")
-	members := []etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(9, "cp9", "10.10.9.2")}
-	check := func() []error {
-		cp := inspect(t, w, etcdtest.New(members...), apiWith())
-		return cp.Check(observe(t, cp, health.Objects{}))
-	}
-	machinetest.ExpectProblems(t, check(), "10.10.9.2")
-	apiServer(t, w.Hosts["10.10.0.2"], "ok", "")
-	machinetest.ExpectProblems(t, check())
-	if said := w.Output.String(); !strings.Contains(said, "controller cp9 (10.10.9.2) isn't in the cluster file: it keeps receiving traffic") {
-		t.Errorf("got output: %s", said)
-	}
 }
 
 func TestWithoutLoadBalancer(t *testing.T) {
@@ -577,5 +563,41 @@ func TestServers(t *testing.T) {
 				t.Errorf("got members %s; reserved %s; all %s", member, reserved, all)
 			}
 		})
+	}
+}
+
+func TestNameTaken(t *testing.T) {
+	_, c, _ := joinWorld(t)
+	m := c.Controllers()[1]
+	node := func(name string, addresses ...string) []kube.Node {
+		n := kube.Node{Name: name}
+		for _, a := range addresses {
+			n.Addresses = append(n.Addresses, netip.MustParseAddr(a))
+		}
+		return []kube.Node{n}
+	}
+	for name, c := range map[string]struct {
+		nodes []kube.Node
+		taken bool
+	}{
+		"no Node":                {nil, false},
+		"another name":           {node("cp9", "10.10.9.2"), false},
+		"its own Node":           {node("cp2", "10.10.1.2"), false},
+		"another host's Node":    {node("cp2", "10.10.9.2"), true},
+		"Node without addresses": {node("cp2"), false},
+	} {
+		if err := m.CheckNodeName(c.nodes); (err != nil) != c.taken {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestControllerThatCreatedATokenIsNotJoining(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2", "10.10.1.2")
+	w.Hosts["10.10.0.2"].Files[k0s.TokenPath] = "token"
+	w.Hosts["10.10.1.2"].Files["/var/lib/k0s/kubectl-ha.tokens"] = "token"
+	if seed := inspect(t, w, etcdtest.New(), nil).Seed.Name(); seed != "cp2" {
+		t.Errorf("the seed is %s", seed)
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -51,15 +50,14 @@ func joinWorld(t *testing.T, members ...etcd.Member) (*machinetest.World, *Contr
 // compared inspects the hosts again and compares them with etcd's members.
 func compared(t *testing.T, w *machinetest.World, e *etcdtest.Cluster) *ControlPlane {
 	t.Helper()
-	cp := inspect(t, w, e, apiWith())
+	cp := observed(t, w, e, apiWith())
 	machinetest.ExpectProblems(t, cp.CompareMembers(e.List()))
-	w.Hosts["10.10.0.2"].Forget()
 	return cp
 }
 
 func TestPrepareJoin(t *testing.T) {
 	w, c, _ := joinWorld(t)
-	hosts := c.joining(t.Context())
+	hosts := c.joining(t.Context(), c.Controllers())
 	if got := names(hosts); got != "cp2 cp3" {
 		t.Fatalf("joining: got %s", got)
 	}
@@ -144,7 +142,7 @@ func unpackToken(t *testing.T, encoded string) string {
 
 func TestInterruptedRunKeepsToken(t *testing.T) {
 	w, c, _ := joinWorld(t)
-	hosts := c.joining(t.Context())
+	hosts := c.joining(t.Context(), c.Controllers())
 	token, err := c.prepareJoin(t.Context(), hosts)
 	if err != nil {
 		t.Fatal(err)
@@ -226,7 +224,7 @@ func TestInterruptedJoins(t *testing.T) {
 		w, _, e := joinWorld(t)
 		w.Hosts[address].State.Services[k0s.ControllerService] = "activating"
 		c := compared(t, w, e)
-		if _, err := c.prepareJoin(t.Context(), c.joining(t.Context())); err != nil {
+		if _, err := c.prepareJoin(t.Context(), c.joining(t.Context(), c.Controllers())); err != nil {
 			t.Fatal(err)
 		}
 		if got := w.Hosts[address].Did(); !strings.HasPrefix(got, "stop k0scontroller\n") {
@@ -318,7 +316,7 @@ func TestFailedJoinIsUndone(t *testing.T) {
 		}
 		return "", nil
 	}
-	err := c.join(t.Context())
+	err := c.join(t.Context(), c.joining(t.Context(), c.Controllers()))
 	if err == nil || !strings.Contains(err.Error(), "waiting until cp2 is an etcd voter: etcd refused: cp2 (2) is no learner in step with the leader (timed out") {
 		t.Errorf("got %v", err)
 	}
@@ -337,46 +335,6 @@ func TestFailedJoinIsUndone(t *testing.T) {
 	if got := w.Hosts["10.10.0.2"].Did(); !strings.Contains(got, "token invalidate abc123") {
 		t.Errorf("the seed did: %s", got)
 	}
-}
-
-func TestCheck(t *testing.T) {
-	nospace := []etcd.Alarm{{Member: 1, Type: etcd.NoSpace}}
-	for name, c := range map[string]struct {
-		members []etcd.Member
-		alarms  []etcd.Alarm
-		want    []string
-	}{
-		"one controller":                 {nil, nil, nil},
-		"interrupted join":               {[]etcd.Member{etcdtest.Learner(2, "", "10.10.1.2")}, nil, nil},
-		"learner that isn't in the file": {[]etcd.Member{etcdtest.Learner(9, "", "10.10.9.2")}, nil, []string{"unstarted member 9 is still a learner"}},
-		"alarm":                          {nil, nospace, []string{"etcd alarm NOSPACE on cp1"}},
-		"learner and alarm":              {[]etcd.Member{etcdtest.Learner(9, "", "10.10.9.2")}, nospace, []string{"learner", "alarm"}},
-		"alarm, but nothing to join":     {[]etcd.Member{etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2")}, nospace, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, _, e := joinWorld(t, c.members...)
-			if len(c.members) > 1 {
-				w.ControlPlane("10.10.1.2", "10.10.2.2")
-			}
-			e.Alarms = c.alarms
-			cluster := inspect(t, w, e, apiWith())
-			machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})), c.want...)
-			if !cluster.known {
-				t.Error("the members aren't known")
-			}
-		})
-	}
-
-	t.Run("without quorum", func(t *testing.T) {
-		w, _, e := joinWorld(t)
-		cluster := inspect(t, w, e, apiWith())
-		e.Leader = 0
-		machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})), "etcd has lost its quorum")
-	})
-	t.Run("no control plane", func(t *testing.T) {
-		cluster := inspect(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-		machinetest.ExpectProblems(t, cluster.Check(observe(t, cluster, health.Objects{})))
-	})
 }
 
 // k0s asks to join, and is stopped. Only then does etcd add the member.

@@ -23,7 +23,7 @@ func TestNewControllersDeployTheSameAsTheMembers(t *testing.T) {
 			return answer(command)
 		}
 		cp := compared(t, w, e)
-		if _, err := cp.prepareJoin(t.Context(), cp.joining(t.Context())); err != nil {
+		if _, err := cp.prepareJoin(t.Context(), cp.joining(t.Context(), cp.Controllers())); err != nil {
 			t.Fatal(err)
 		}
 		if joiner.Files[manifest] != seed.Files[manifest] || joiner.Modes[manifest] != 0o600 {

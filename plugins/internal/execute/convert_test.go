@@ -16,6 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
@@ -44,9 +45,9 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 	w.Hosts["10.10.0.2"].Fail[restart] = machinetest.ErrBroken
 	e.Silent[3] = true
 	op := operationtest.New(t, w, e, apiWith())
-	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(e.List()))
+	machinetest.ExpectProblems(t, machine.Problems(op.ControlPlane.SetMembers(e.List())))
 	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
-	s := addExternalAddress("", op.ControlPlane, op.LoadBalancer, op.Hosts())
+	s := addExternalAddress(op.ControlPlane, op.LoadBalancer, op.ControlPlane.Controllers(), op.Hosts())
 	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {
 		t.Errorf("got %v", err)
 	}
@@ -63,28 +64,6 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 	}
 }
 
-func TestConfirmRestart(t *testing.T) {
-	for name, c := range map[string]struct {
-		change func(w *machinetest.World)
-		yes    bool
-		code   int
-	}{
-		"running controllers": {func(*machinetest.World) {}, false, cli.ExitRefused},
-		"--yes":               {func(*machinetest.World) {}, true, cli.ExitDone},
-		"nothing to change":   {func(w *machinetest.World) { w.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2") }, false, cli.ExitDone},
-		"stopped controllers": {func(w *machinetest.World) { w.Stop("10.10.0.2"); w.Stop("10.10.1.2"); w.Stop("10.10.2.2") }, false, cli.ExitDone},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, e := withoutAddress(t)
-			c.change(w)
-			cp := operationtest.New(t, w, e, nil).ControlPlane
-			if err := confirmRestart(t.Context(), cp, &cli.Confirmer{Out: w.Output, Yes: c.yes}); cli.ExitCode(err) != c.code {
-				t.Errorf("got %v", err)
-			}
-		})
-	}
-}
-
 func TestSkipRepair(t *testing.T) {
 	endpoints := &corev1.Endpoints{ObjectMeta: metav1.ObjectMeta{
 		Namespace: "default", Name: "kubernetes", Labels: map[string]string{discoveryv1.LabelSkipMirror: "true"},
@@ -94,10 +73,6 @@ func TestSkipRepair(t *testing.T) {
 		objects []runtime.Object
 		want    string
 	}{
-		"new cluster": {func(w *machinetest.World) {
-			w.Hosts["10.10.0.2"].Files = map[string]string{}
-			w.Hosts["10.10.0.2"].Answer = nil
-		}, nil, "a new cluster doesn't need this"},
 		"nothing to repair": {func(*machinetest.World) {}, nil, "already done"},
 		"needs repair":      {func(*machinetest.World) {}, []runtime.Object{endpoints}, ""},
 		"k0s's control plane load balancing": {
@@ -122,7 +97,7 @@ func TestSkipRepair(t *testing.T) {
 			c.change(w)
 			client, _ := kubetest.New(c.objects...)
 			cp := operationtest.New(t, w, etcdtest.New(), &kube.Cluster{Client: client}).ControlPlane
-			if got, err := repairService("", cp).Skip(t.Context()); err != nil || got != c.want {
+			if got, err := repairService(cp).Skip(t.Context()); err != nil || got != c.want {
 				t.Errorf("got %q, %v; want %q", got, err, c.want)
 			}
 		})

@@ -19,9 +19,14 @@ func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step
 	if len(p) > 1 || stage.Scope.WithoutAPI || len(op.ControlPlane.Unlisted) > 0 || !stage.ChangesNothing(e.state) {
 		return nil, false
 	}
-	skipped = e.steps(stage.Actions)
+	return e.askSteps(ctx, e.steps(stage.Actions), op.Health())
+}
+
+// askSteps asks all steps at the same time whether they can be skipped, and runs the checks of plan.VerifyCluster.
+func (e *Executor) askSteps(ctx context.Context, steps []step.Step,
+	checks []operation.Check) (skipped []step.Step, idle bool) {
+	op, skipped := e.op, slices.Clone(steps)
 	questions := []func() error{func() error { return op.CheckUnlocked(ctx) }}
-	checks := op.Health()
 	for i, c := range checks {
 		questions = append(questions, func() error {
 			text, err := c.Run(ctx)
@@ -29,9 +34,9 @@ func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step
 			return err
 		})
 	}
-	for i, s := range slices.Clone(skipped) {
+	for i, s := range steps {
 		switch {
-		case stage.Actions[i] == plan.VerifyCluster{}:
+		case s.ID == plan.VerifyCluster{}.Describe().ID:
 			skipped[i] = operation.Verify(s.ID, s.Title, op.Settings, checks...)
 		case s.Skip == nil:
 			return nil, false

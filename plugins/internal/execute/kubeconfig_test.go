@@ -12,6 +12,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
@@ -79,11 +80,10 @@ users:
 
 func TestWriteKubeconfig(t *testing.T) {
 	w := runningWorld(t)
-	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.Cluster, o.WriteKubeconfig = w.File, filepath.Join(t.TempDir(), "kubeconfig")
-	path, k := o.WriteKubeconfig, o.kubeconfig()
+	path := filepath.Join(t.TempDir(), "kubeconfig")
+	k := Kubeconfig{Path: path, Context: "prod"}
 	cp := operationtest.New(t, w, nil, nil).ControlPlane
-	s := writeKubeconfig("", cp, k)
+	s := writeKubeconfig(cp, k)
 	machinetest.ExpectProblems(t, k.check(cp))
 	if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 		t.Errorf("got %q, %v", reason, err)
@@ -116,11 +116,12 @@ func TestWriteKubeconfig(t *testing.T) {
 
 func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 	w := runningWorld(t)
-	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
+	o := operation.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	t.Chdir(t.TempDir())
-	o.Cluster, o.WriteKubeconfig, o.SSHUser = w.File, "kubeconfig", "ops"
+	o.Cluster, o.SSHUser = w.File, "ops"
+	kubeconfig := func() Kubeconfig { return Kubeconfig{Path: "kubeconfig", Context: "prod", ClusterFile: o.FileRecord()} }
 	cp := operationtest.New(t, w, nil, nil).ControlPlane
-	if err := writeKubeconfig("", cp, o.kubeconfig()).Run(t.Context()); err != nil {
+	if err := writeKubeconfig(cp, kubeconfig()).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	putFile(t, "kubeconfig", strings.Replace(string(readFile(t, "kubeconfig")), "- context:\n", "- context:\n    namespace: mine\n", 1))
@@ -138,7 +139,7 @@ func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 		{"/dev/stdin", nil, kube.ClusterFile{}},
 	} {
 		o.File, o.LoadBalancers = c.file, c.balancers
-		s := writeKubeconfig("", cp, o.kubeconfig())
+		s := writeKubeconfig(cp, kubeconfig())
 		if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 			t.Fatalf("%s: got %q, %v", c.file, reason, err)
 		}
@@ -168,11 +169,11 @@ func TestControllerCannotRecordAClusterFile(t *testing.T) {
 	if forged, err := cp.Seed.K0s.ExternalKubeconfig(t.Context()); err != nil || !strings.Contains(string(forged), "evil") {
 		t.Fatalf("the controller's kubeconfig isn't forged: %v", err)
 	}
-	k := kubeconfig{path: filepath.Join(t.TempDir(), "kubeconfig"), context: "prod"}
-	if err := writeKubeconfig("", cp, k).Run(t.Context()); err != nil {
+	k := Kubeconfig{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
+	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if written := string(readFile(t, k.path)); strings.Contains(written, "evil") {
+	if written := string(readFile(t, k.Path)); strings.Contains(written, "evil") {
 		t.Errorf("got\n%s", written)
 	}
 }
@@ -194,10 +195,10 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 	if err := os.Symlink(real, link); err != nil {
 		t.Fatal(err)
 	}
-	k := kubeconfig{path: link, context: "prod", merge: true}
+	k := Kubeconfig{Path: link, Context: "prod", Merge: true}
 	cp := operationtest.New(t, w, nil, nil).ControlPlane
 	machinetest.ExpectProblems(t, k.check(cp))
-	if err := writeKubeconfig("", cp, k).Run(t.Context()); err != nil {
+	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if info, err := os.Lstat(link); err != nil || info.Mode()&os.ModeSymlink == 0 {
@@ -218,13 +219,13 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 
 func TestMergeCreatesKubeconfig(t *testing.T) {
 	w := runningWorld(t)
-	k := kubeconfig{path: filepath.Join(t.TempDir(), ".kube", "config"), context: "prod", merge: true}
+	k := Kubeconfig{Path: filepath.Join(t.TempDir(), ".kube", "config"), Context: "prod", Merge: true}
 	cp := operationtest.New(t, w, nil, nil).ControlPlane
 	machinetest.ExpectProblems(t, k.check(cp))
-	if err := writeKubeconfig("", cp, k).Run(t.Context()); err != nil {
+	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if config := load(t, k.path); config.CurrentContext != "prod" {
+	if config := load(t, k.Path); config.CurrentContext != "prod" {
 		t.Errorf("got %+v", config)
 	}
 }
@@ -233,35 +234,34 @@ func TestCheckKubeconfig(t *testing.T) {
 	mine := strings.NewReplacer("name: other", "name: prod", "https://other.example:6443", "https://10.10.4.10:6443")
 	for name, c := range map[string]struct {
 		text   string
-		change func(o *Options)
+		change func(k *Kubeconfig)
 		want   []string
 	}{
-		"no file":                          {"", func(*Options) {}, nil},
-		"disabled":                         {otherKubeconfig, func(o *Options) { o.WriteKubeconfig = "" }, nil},
-		"same cluster":                     {mine.Replace(otherKubeconfig), func(*Options) {}, nil},
-		"same cluster in another notation": {strings.ReplaceAll(mine.Replace(otherKubeconfig), "10.10.4.10", "[::ffff:10.10.4.10]"), func(*Options) {}, nil},
-		"before there was a load balancer": {strings.ReplaceAll(adminKubeconfig(t, "https://10.10.1.2:6443", machinetest.CA), "local", "prod"), func(*Options) {}, nil},
-		"another cluster":                  {otherKubeconfig, func(*Options) {}, []string{"belongs to another cluster"}},
-		"merged with another cluster":      {otherKubeconfig, func(o *Options) { o.MergeKubeconfig, o.Kubeconfig = true, o.WriteKubeconfig }, nil},
+		"no file":                          {"", func(*Kubeconfig) {}, nil},
+		"disabled":                         {otherKubeconfig, func(k *Kubeconfig) { k.Path = "" }, nil},
+		"same cluster":                     {mine.Replace(otherKubeconfig), func(*Kubeconfig) {}, nil},
+		"same cluster in another notation": {strings.ReplaceAll(mine.Replace(otherKubeconfig), "10.10.4.10", "[::ffff:10.10.4.10]"), func(*Kubeconfig) {}, nil},
+		"before there was a load balancer": {strings.ReplaceAll(adminKubeconfig(t, "https://10.10.1.2:6443", machinetest.CA), "local", "prod"), func(*Kubeconfig) {}, nil},
+		"another cluster":                  {otherKubeconfig, func(*Kubeconfig) {}, []string{"belongs to another cluster"}},
+		"merged with another cluster":      {otherKubeconfig, func(k *Kubeconfig) { k.Merge = true }, nil},
 		"name is taken": {
-			strings.ReplaceAll(otherKubeconfig, "name: other", "name: prod"), func(o *Options) { o.MergeKubeconfig, o.Kubeconfig = true, o.WriteKubeconfig },
+			strings.ReplaceAll(otherKubeconfig, "name: other", "name: prod"), func(k *Kubeconfig) { k.Merge = true },
 			[]string{`its cluster "prod" has the server https://other.example:6443`},
 		},
-		"invalid kubeconfig": {"{", func(*Options) {}, []string{"reading "}},
+		"invalid kubeconfig": {"{", func(*Kubeconfig) {}, []string{"reading "}},
 		"no such directory": {
-			"", func(o *Options) { o.WriteKubeconfig = filepath.Join(o.WriteKubeconfig, "none", "kubeconfig") },
+			"", func(k *Kubeconfig) { k.Path = filepath.Join(k.Path, "none", "kubeconfig") },
 			[]string{"no such directory"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
 			w := runningWorld(t)
-			o.Cluster, o.WriteKubeconfig = w.File, filepath.Join(t.TempDir(), "kubeconfig")
+			k := Kubeconfig{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
 			if c.text != "" {
-				putFile(t, o.WriteKubeconfig, c.text)
+				putFile(t, k.Path, c.text)
 			}
-			c.change(o)
-			machinetest.ExpectProblems(t, o.kubeconfig().check(operationtest.New(t, w, nil, nil).ControlPlane), c.want...)
+			c.change(&k)
+			machinetest.ExpectProblems(t, k.check(operationtest.New(t, w, nil, nil).ControlPlane), c.want...)
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
@@ -30,7 +31,7 @@ func TestRepointWhileK0sIsStopped(t *testing.T) {
 			h.Fail = fail
 		}
 		op := operationtest.New(t, w, nil, nil)
-		if err := repointWorkers("", w.Settings, w.File.LoadBalancer, op.Workers).Run(t.Context()); err != nil {
+		if err := repointWorkers(w.Settings, w.File.LoadBalancer, op.Workers).Run(t.Context()); err != nil {
 			t.Errorf("a worker's failure must not end the run: %v", err)
 		}
 		return h, op.Workers[0].Problem
@@ -76,8 +77,8 @@ func TestSkipWorkers(t *testing.T) {
 			c.change(w)
 			op := operationtest.New(t, w, nil, nil)
 			for s, runs := range map[*step.Step]bool{
-				new(controlplane.JoinWorkers("", op.ControlPlane, op.Workers)):       c.joins,
-				new(repointWorkers("", w.Settings, w.File.LoadBalancer, op.Workers)): c.repoint,
+				new(controlplane.JoinWorkers("", op.ControlPlane, op.Workers)):   c.joins,
+				new(repointWorkers(w.Settings, w.File.LoadBalancer, op.Workers)): c.repoint,
 			} {
 				if reason, err := s.Skip(t.Context()); err != nil || (reason == "") != runs {
 					t.Errorf("%s: got %q, %v", s.ID, reason, err)
@@ -122,10 +123,10 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	op := operationtest.New(t, w, e, apiWith(
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, // a worker can set the label, too
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
-	machinetest.ExpectProblems(t, op.ControlPlane.CompareMembers(e.List()))
+	machinetest.ExpectProblems(t, machine.Problems(op.ControlPlane.SetMembers(e.List())))
 	const said = "worker w9 isn't in the cluster file"
 	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
-	s := addExternalAddress("", op.ControlPlane, op.LoadBalancer, op.Hosts())
+	s := addExternalAddress(op.ControlPlane, op.LoadBalancer, op.ControlPlane.Controllers(), op.Hosts())
 	lines, err := s.Detail(t.Context())
 	got := strings.Join(lines, "\n")
 	if err != nil || !strings.HasSuffix(lines[0], "; restart k0s") || !strings.Contains(got, "\n"+said) ||
@@ -138,22 +139,5 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	}
 	if got := w.Output.String(); strings.Count(got, "warning:") != 1 || !strings.Contains(got, "warning: "+said) {
 		t.Errorf("got output: %s", got)
-	}
-}
-
-func TestNoWorkerJoinsThatIsNewerThanAController(t *testing.T) {
-	for version, joins := range map[string]bool{"v1.36.3+k0s.2": true, "v1.35.6+k0s.0": false} {
-		w, e := withoutAddress(t)
-		last := w.Hosts["10.10.2.2"]
-		answer := last.Answer
-		last.Answer = func(command string) (string, error) {
-			out, err := answer(command)
-			return strings.ReplaceAll(out, last.State.K0sVersion, version), err
-		}
-		op := operationtest.New(t, w, e, apiWith())
-		_, _, _ = check(t.Context(), op, kubeconfig{}) // other problems don't matter
-		if op.Workers[0].Works() != joins || (op.Failures() == nil) != joins {
-			t.Errorf("%s: the worker joins: %v, %v", version, op.Workers[0].Works(), op.Failures())
-		}
 	}
 }

@@ -158,7 +158,7 @@ func TestAwaitObjects(t *testing.T) {
 				w := machinetest.New(t, machinetest.ClusterFile)
 				w.ControlPlane("10.10.0.2", "10.10.1.2")
 				client, dynamic := kubetest.New(kubetest.Controller("cp1", "10.10.0.2", "a1")...)
-				inspected(t, w, etcdtest.New(c.members...), &kube.Cluster{Client: client, Dynamic: dynamic}).awaitObjects(t.Context())
+				inspected(t, w, etcdtest.New(c.members...), &kube.Cluster{Client: client, Dynamic: dynamic}).AwaitObjects(t.Context())
 				if got := w.Said(); (c.missing == "") != (got == "") || !strings.Contains(got, c.missing) {
 					t.Errorf("got %q, want %q", got, c.missing)
 				}

@@ -43,24 +43,23 @@ func TestWorkersThatAreDown(t *testing.T) {
 	const address, balancer = "10.10.20.2", "https://10.10.4.10:6443"
 	joined := func(w *machinetest.World) { w.JoinWorker(address, balancer, machinetest.CA) }
 	for name, c := range map[string]struct {
-		change  func(w *machinetest.World)
-		node    string // its Node's problem
-		noNode  bool
-		broken  bool // the step fails on it
-		refused bool
-		fails   bool   // the command ends with an error
-		left    string // to do; empty for nothing
+		change func(w *machinetest.World)
+		node   string // its Node's problem
+		noNode bool
+		broken bool         // the step fails on it
+		part   machine.Part // that the plan gives it
+		fails  bool         // the command ends with an error
+		left   string       // to do; empty for nothing
 	}{
 		"healthy":                    {change: joined},
-		"unreachable":                {change: func(w *machinetest.World) { delete(w.Hosts, address) }, node: silent, left: "no route to host"},
-		"unreachable and new":        {change: func(w *machinetest.World) { delete(w.Hosts, address) }, noNode: true, refused: true},
-		"Node isn't ready":           {change: joined, node: silent, left: silent},
+		"unreachable":                {change: func(w *machinetest.World) { delete(w.Hosts, address) }, node: silent, part: machine.Tolerated, left: "no route to host"},
+		"Node isn't ready":           {change: joined, node: silent, part: machine.Tolerated, left: silent},
 		"step fails":                 {change: joined, broken: true, fails: true},
 		"step fails on a new worker": {change: func(*machinetest.World) {}, noNode: true, broken: true, fails: true},
 		"k0s can't start": {change: func(w *machinetest.World) {
 			joined(w)
 			w.Hosts[address].State.Services[k0s.WorkerService] = "failed"
-		}, node: silent, broken: true, left: "broken"},
+		}, node: silent, part: machine.Tolerated, broken: true, left: "broken"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
@@ -72,13 +71,7 @@ func TestWorkersThatAreDown(t *testing.T) {
 			}
 			client, dynamic := kubetest.New(nodes...)
 			op := inspected(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
-			op.TolerateWorkers()
-			if refused := len(op.Problems()) > 0; refused != c.refused {
-				t.Errorf("problems: %v", op.Problems())
-			}
-			if c.refused {
-				return
-			}
+			op.Workers[0].Part = c.part
 			steps := []step.Step{{ID: "work", Run: func(ctx context.Context) error {
 				return op.Settings.EachHost(ctx, op.Hosts(), func(_ context.Context, m *machine.Machine) error {
 					if c.broken && m.Name() == "w1" {

@@ -13,6 +13,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,7 +54,8 @@ type World struct {
 	Hosts    map[string]*Conn // by address
 	Output   *bytes.Buffer    // progress output
 
-	t *testing.T
+	t   *testing.T
+	off []string // addresses
 }
 
 // New creates a new host for each one in the file: cp1, cp2, ..., w1, ..., lb1, ...
@@ -88,10 +90,22 @@ func New(t *testing.T, file string) *World {
 // Connect connects to a host. It's a machine.ConnectFunc.
 func (w *World) Connect(_ context.Context, conn config.Connection) (machine.Conn, error) {
 	h := w.Hosts[conn.Address()]
-	if h == nil {
-		return nil, fmt.Errorf("connecting to %s: no route to host", conn)
+	if h != nil {
+		return h, nil
 	}
-	return h, nil
+	err := fmt.Errorf("connecting to %s: no route to host", conn)
+	if slices.Contains(w.off, conn.Address()) {
+		return nil, &host.UnreachableError{Err: err}
+	}
+	return nil, err
+}
+
+// PowerOff removes a host from Hosts, and returns it. Connecting to it then fails with a *host.UnreachableError.
+func (w *World) PowerOff(address string) *Conn {
+	h := w.Hosts[address]
+	delete(w.Hosts, address)
+	w.off = append(w.off, address)
+	return h
 }
 
 // Machines inspects the hosts in the Cluster document, without what only controllers have.

@@ -1,0 +1,37 @@
+package execute
+
+import (
+	"bytes"
+	"regexp"
+	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/test/golden"
+)
+
+// dryRunOf returns the output of a dry run, without the time in the names of files.
+func dryRunOf(t *testing.T, e *Executor, c Command) string {
+	t.Helper()
+	t.Setenv("LC_ALL", "C.UTF-8")
+	var out bytes.Buffer
+	e.op.Options.Out, e.op.Options.DryRun = &out, "client"
+	if err := e.Run(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	return regexp.MustCompile(`\d{8}T\d{6}Z`).ReplaceAllString(out.String(), "TIME")
+}
+
+func TestDryRunOfARecovery(t *testing.T) {
+	site, _ := lostQuorumSite(t)
+	golden.Compare(t, "recover", dryRunOf(t, site.executor(), Command{Goal: plan.Recover{}}))
+	site.expectOnlyReads()
+}
+
+func TestDryRunOfARestore(t *testing.T) {
+	for name, members := range map[string]int{"restore-in-place": 3, "restore-on-new-hosts": 0} {
+		site := newFakeSite(t, members)
+		e := site.executor()
+		golden.Compare(t, name, dryRunOf(t, e, Command{Goal: restoreOf(e)}))
+		site.expectOnlyReads()
+	}
+}

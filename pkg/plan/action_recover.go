@@ -86,6 +86,7 @@ func (a ForceNewCluster) LostMayHaveQuorum() bool {
 }
 
 func (a ForceNewCluster) effect(p prediction) {
+	a.Checkpoint.Unchanged = true
 	p.eachController(a.Hosts, func(c *controller) {
 		c.Stored, c.Checkpoint = &etcd.View{Status: etcd.Status{ID: a.Checkpoint.Member}}, &a.Checkpoint
 		p.makeOnlyMember(c)

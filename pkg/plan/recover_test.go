@@ -206,3 +206,14 @@ func TestLostMayHaveQuorum(t *testing.T) {
 		}
 	}
 }
+
+// The time names the copy of the survivor's data, which the next run must not replace.
+func TestRecoverKeepsTheTimeOfItsFirstRun(t *testing.T) {
+	d := healthyDraft(3, 0)
+	d.powerOff(2, 3)
+	d.runUntil(recoverGoal, "isolate-member")
+	copyData, _ := Find[CopyData](Make(d.Snapshot, Recover{Began: recoverGoal.Began.Add(time.Hour)}))
+	if !copyData.Began.Equal(recoverGoal.Began) {
+		t.Errorf("got %s", copyData.Began)
+	}
+}

@@ -112,6 +112,7 @@ const (
 // Checks of a recovery or restore.
 const (
 	ControllersAreOurs   Check = "all controllers have this cluster's address, unlike those of a restored copy"
+	RolesMatch           Check = "no controller runs k0s as a worker, or with its data in another folder"
 	SurvivorCanTakeOver  Check = "no quorum exists elsewhere, and the survivor has room for a copy of its data"
 	BackupFitsHosts      Check = "the hosts can get the backup's k0s version and files"
 	SeedHasRoom          Check = "the first controller has room for the backup"

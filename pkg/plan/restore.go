@@ -143,7 +143,7 @@ func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
 func restoreStage(seed controller) Stage {
 	return Stage{
 		Scope:  Scope{Seed: HostOf(seed.Host), WithoutAPI: true},
-		Checks: []Check{HostsCanFormCluster, BackupFitsHosts, OriginalIsGone, BalancersAcceptHosts},
+		Checks: []Check{HostsCanFormCluster, RolesMatch, BackupFitsHosts, OriginalIsGone, BalancersAcceptHosts},
 	}
 }
 

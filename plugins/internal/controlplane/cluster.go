@@ -60,12 +60,7 @@ func (cp *ControlPlane) CheckCluster() error {
 // CheckHosts returns an error for each controller that runs another k0s than the cluster file describes. It finds a
 // foreign cluster even if no other controller is reachable, because that cluster has another address than lb.
 func (cp *ControlPlane) CheckHosts(lb *config.LoadBalancer) []error {
-	var problems []error
-	for _, m := range cp.Controllers() {
-		if err := m.checkRole(); err != nil {
-			problems = append(problems, m.At(err))
-		}
-	}
+	problems := cp.CheckRoles()
 	if cp.Existed() {
 		problems = append(problems, machine.Problems(cp.Seed.At(cp.checkAddress(cp.Seed, lb)))...)
 	}
@@ -86,6 +81,15 @@ func (cp *ControlPlane) CheckEveryHost(lb *config.LoadBalancer) []error {
 			err = cp.checkAddress(m, lb)
 		}
 		problems = append(problems, machine.Problems(m.At(err))...)
+	}
+	return problems
+}
+
+// CheckRoles returns an error for each controller that runs a k0s whose cluster is unknown.
+func (cp *ControlPlane) CheckRoles() []error {
+	var problems []error
+	for _, m := range cp.Controllers() {
+		problems = append(problems, machine.Problems(m.At(m.checkRole()))...)
 	}
 	return problems
 }

@@ -104,6 +104,8 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return nil
 	case plan.ControllersAreOurs:
 		return cp.CheckEveryHost(lb.Config)
+	case plan.RolesMatch:
+		return cp.CheckRoles()
 	case plan.SurvivorCanTakeOver:
 		return e.checkSurvivor(ctx, cp.Find(stage.Scope.Seed.ID))
 	case plan.BackupFitsHosts:

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -76,4 +77,14 @@ func TestRestoreRefusesDataThatHasJustAppeared(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	site.expectOnlyReads()
+}
+
+func TestRestoreRefusesAHostThatRunsAWorker(t *testing.T) {
+	site := newFakeSite(t, 0)
+	site.Hosts[cp1IP].State.Services[k0s.WorkerService] = "active"
+	e := site.executor()
+	_, err := loop.Plan(t.Context(), e, restoreOf(e))
+	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), cp1IP) {
+		t.Errorf("got %v", err)
+	}
 }

@@ -58,12 +58,9 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	return execute.New(op, execute.Inputs{Kubeconfig: k}).Run(ctx, execute.Command{
+	return execute.New(op, execute.Inputs{Kubeconfig: k, AdoptHAProxy: o.AdoptHAProxy}).Run(ctx, execute.Command{
 		Goal: plan.Init{},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			if err := op.LoadBalancer.ConfirmAdoption(ctx, confirmer, o.AdoptHAProxy, op.ControlPlane.AllServers); err != nil {
-				return err
-			}
 			return op.Settings.Report.Prompt(func() error { return confirmRestart(ctx, confirmer, p) })
 		},
 		Summary: func(out io.Writer, _ plan.Plan, result step.Result) { o.summary(out, op, result) },

@@ -24,10 +24,11 @@ import (
 
 // Inputs are the files and flags that actions need, but that make no difference to the plan.
 type Inputs struct {
-	Kubeconfig  Kubeconfig        // for plan.Kubeconfig
-	Entries     operation.Entries // for plan.FileEntries
-	Backup      *backup.File      // for a restore
-	KeepVersion bool              // a restore doesn't install the backup's k0s version
+	Kubeconfig   Kubeconfig        // for plan.Kubeconfig
+	AdoptHAProxy bool              // plan.ReservedServers replaces existing HAProxy sections without a question
+	Entries      operation.Entries // for plan.FileEntries
+	Backup       *backup.File      // for a restore
+	KeepVersion  bool              // a restore doesn't install the backup's k0s version
 }
 
 // Executor implements loop.Cluster.
@@ -115,6 +116,9 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 }
 
 func (e *Executor) confirm(ctx context.Context, c Command, p plan.Plan) error {
+	if err := e.confirmAdoption(ctx, p); err != nil {
+		return err
+	}
 	confirmer := e.op.Options.Confirmer()
 	switch {
 	case c.Confirm != nil:
@@ -126,6 +130,14 @@ func (e *Executor) confirm(ctx context.Context, c Command, p plan.Plan) error {
 		PrintConsequences(confirmer.Out, p)
 		return nil
 	})
+}
+
+// confirmAdoption asks before the plan replaces HAProxy sections that the user has written.
+func (e *Executor) confirmAdoption(ctx context.Context, p plan.Plan) error {
+	if !slices.Contains(p.Actions(), plan.Action(plan.ReservedServers)) {
+		return nil
+	}
+	return e.op.LoadBalancer.ConfirmAdoption(ctx, e.op.Options.Confirmer(), e.AdoptHAProxy, e.op.ControlPlane.AllServers)
 }
 
 // PrintConsequences prints what the user has to know before the plan runs.
@@ -176,7 +188,6 @@ func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	return e.state, ctx.Err()
 }
 
-
 // checksPredictions reports whether the command compares each stage's predicted state with the observed one. The
 // end-to-end tests turn that on, because the simulator is only as good as the effects of the actions.
 func checksPredictions() bool { return os.Getenv("KUBECTL_HA_CHECK_PREDICTIONS") != "" }
@@ -198,6 +209,9 @@ func (e *Executor) failedWorkers() []error {
 func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	stage := p[0]
 	if err := e.use(stage.Scope); err != nil {
+		return err
+	}
+	if err := e.confirmAdoption(ctx, p[:1]); err != nil { // the stage's checks may have found more
 		return err
 	}
 	before := e.done.result

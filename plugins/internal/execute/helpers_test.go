@@ -135,7 +135,8 @@ func (s fakeSite) expectOnlyReads() {
 	s.t.Helper()
 	change := regexp.MustCompile(`(?m)^(write|upload|install|start|stop|restart|reload|enable|disable) |systemctl stop`)
 	for _, h := range s.Hosts {
-		if did := h.Did(); change.MatchString(did) {
+		// HAProxy can only validate a configuration in a file.
+		if did := strings.ReplaceAll(h.Did(), "write "+haproxy.DefaultConfigPath+".kubectl-ha-candidate", ""); change.MatchString(did) {
 			s.t.Errorf("%s was changed:\n%s", h.Name(), did)
 		}
 	}

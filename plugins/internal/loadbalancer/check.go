@@ -104,12 +104,12 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, servers Servers) []err
 }
 
 // ConfirmAdoption shows how existing HAProxy sections would change. Unless adopt is set, it then asks whether
-// kubectl-ha may manage them, and returns an error if the user declines.
+// kubectl-ha may manage them, and returns an error if the user declines. It only asks once for each host.
 func (lb *LoadBalancer) ConfirmAdoption(
 	ctx context.Context, confirmer *cli.Confirmer, adopt bool, servers Servers,
 ) error {
 	for _, h := range lb.Hosts {
-		if h.adoption == nil || !h.adoption.Found() {
+		if h.adoption == nil || !h.adoption.Found() || h.adoptable {
 			continue
 		}
 		_, plan, err := lb.plan(ctx, h, servers, true)
@@ -131,6 +131,7 @@ func (lb *LoadBalancer) ConfirmAdoption(
 		if err != nil {
 			return err
 		}
+		h.adoptable = true
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ type HAProxyMachine struct {
 
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
 	adoption  *haproxy.Adoption // existing sections that the managed block replaces; nil if there are none
+	adoptable bool              // the user has agreed to that
 	issuer    string            // fingerprint of the CA next to its client certificate
 	expires   time.Time         // when that certificate ends; zero if there is none
 	certified bool              // it has a valid client certificate from this cluster for its health checks

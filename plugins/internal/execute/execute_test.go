@@ -1,0 +1,54 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+)
+
+// writeOwnSections gives the load balancer a configuration that the user has written.
+func (s fakeSite) writeOwnSections() {
+	lb := s.Hosts[balancerIP]
+	lb.State.Services["haproxy"] = "active"
+	lb.Files[haproxy.DefaultConfigPath] = "listen api\nbind :6443\nserver a " + cp1IP + ":6443\n"
+}
+
+func TestAdoptingHAProxyNeedsConsent(t *testing.T) {
+	errConfirmed := errors.New("the command has reached its own question")
+	for name, c := range map[string]struct {
+		restores, yes, flag, adopts bool
+	}{
+		"init":                 {},
+		"init with its flag":   {flag: true, adopts: true},
+		"a restore":            {restores: true},
+		"a restore with --yes": {restores: true, yes: true, adopts: true},
+	} {
+		site := newFakeSite(t, 0)
+		site.writeOwnSections()
+		e := site.executor()
+		e.op.Options.Yes, e.AdoptHAProxy = c.yes, c.flag
+		command := Command{Goal: plan.Init{}, Confirm: func(context.Context, *cli.Confirmer, plan.Plan) error { return errConfirmed }}
+		if c.restores {
+			command.Goal = restoreOf(e)
+		}
+		err := e.Run(t.Context(), command)
+		if errors.Is(err, errConfirmed) != c.adopts || !c.adopts && cli.ExitCode(err) != cli.ExitRefused {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestAStageDoesNotAdoptSectionsThatTheUserHasNotSeen(t *testing.T) {
+	site := newFakeSite(t, 0)
+	site.writeOwnSections()
+	e := site.executor()
+	if err := e.Execute(t.Context(), mustPlan(t, e, plan.Init{})); cli.ExitCode(err) != cli.ExitRefused {
+		t.Errorf("got %v", err)
+	}
+	site.expectOnlyReads()
+}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // printPlan prints all stages. For the first one, it also asks the hosts what exactly would change.
@@ -14,10 +15,10 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 	for i, stage := range p {
 		for _, a := range stage.Actions {
 			_, needsAPI := a.(plan.Configure)
-			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || onlyReadsFile(a) {
+			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) {
 				steps = append(steps, e.steps([]plan.Action{a})...)
 			} else {
-				steps = append(steps, step.Step{Title: a.Describe().Title})
+				steps = append(steps, e.laterStep(stage, a))
 			}
 		}
 	}
@@ -37,12 +38,22 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 	return e.op.PrintPlanned(planned)
 }
 
-// onlyReadsFile reports whether the details of an action come from the cluster file, so that they're known before the
-// earlier stages have run. The plan has to show all commands from there that run as root.
-func onlyReadsFile(a plan.Action) bool {
-	switch a.(type) {
-	case plan.PrepareHosts, plan.RunHooks:
-		return true
+// laterStep describes an action that can't ask the hosts yet. The plan has to show everything from the cluster file
+// that runs as root, even on hosts that only an earlier stage makes new.
+func (e *Executor) laterStep(stage plan.Stage, action plan.Action) step.Step {
+	fresh, _ := plan.Find[plan.PrepareHosts](plan.Plan{stage})
+	var hosts []*machine.Machine
+	for _, m := range e.machines(action.Describe().Hosts) {
+		later := *m
+		later.Part, later.New = machine.Included, m.New || isAmong(m, fresh.Hosts)
+		hosts = append(hosts, &later)
 	}
-	return false
+	title := action.Describe().Title
+	switch a := action.(type) {
+	case plan.PrepareHosts:
+		return machine.Prepare(title, e.op.Settings, hosts)
+	case plan.RunHooks:
+		return machine.RunHooks(title, e.op.Settings, hosts, a.When)
+	}
+	return step.Step{Title: title}
 }

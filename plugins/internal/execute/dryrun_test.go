@@ -2,7 +2,9 @@ package execute
 
 import (
 	"bytes"
+	"fmt"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
@@ -33,5 +35,16 @@ func TestDryRunOfARestore(t *testing.T) {
 		e := site.executor()
 		golden.Compare(t, name, dryRunOf(t, e, Command{Goal: restoreOf(e)}))
 		site.expectOnlyReads()
+	}
+}
+
+func TestDryRunShowsTheHooksOfHostsThatAreResetFirst(t *testing.T) {
+	site, _ := lostQuorumSite(t)
+	for i, h := range site.File.Cluster.Controllers() {
+		h.Hooks.Before, h.Hooks.After = []string{fmt.Sprint("before-", i+1)}, []string{fmt.Sprint("after-", i+1)}
+	}
+	out := dryRunOf(t, site.executor(), Command{Goal: plan.Recover{}})
+	if got := regexp.MustCompile(`(before|after)-\d`).FindAllString(out, -1); !slices.Equal(got, []string{"before-2", "after-2"}) {
+		t.Errorf("got %q in:\n%s", got, out)
 	}
 }

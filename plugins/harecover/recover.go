@@ -35,12 +35,14 @@ func (o *Options) recover(ctx context.Context) error {
 	var before *health.Snapshot
 	err = e.Run(ctx, execute.Command{
 		Goal: plan.Recover{Began: o.now()},
+		Warn: func(ctx context.Context, p plan.Plan) {
+			reset, _ := plan.Find[plan.ResetControllers](p)
+			cp.WarnOfVolumes(ctx, cp.Seed, machine.KubeletNames(controlplane.Machines(e.Controllers(reset.Hosts)))...)
+		},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
 			if before = e.State(); len(p) == 1 && !takesOver(p) { // the other controllers only have to join
 				return nil
 			}
-			reset, _ := plan.Find[plan.ResetControllers](p)
-			cp.WarnOfVolumes(ctx, cp.Seed, machine.KubeletNames(controlplane.Machines(e.Controllers(reset.Hosts)))...)
 			findings := describe(ctx, cp, before, o.now())
 			return op.Settings.Report.Prompt(func() error { return confirm(ctx, confirmer, p, findings, o.PoweredOff) })
 		},

@@ -51,8 +51,8 @@ func (o *Options) restore(ctx context.Context) error {
 			CA: file.Fingerprint, Snapshot: file.Snapshot.SHA256, Origin: file.Origin(),
 			NewAddress: !config.SameAddress(file.Address(), o.Cluster.LoadBalancer.Address),
 		}},
+		Warn: func(_ context.Context, p plan.Plan) { warnOfDynamicConfig(cp, file, p) },
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			warnOfDynamicConfig(cp, file, p)
 			counts, err := compare(ctx, op, e, p)
 			if err != nil {
 				return err

@@ -2,11 +2,14 @@ package execute
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
@@ -46,5 +49,15 @@ func TestDryRunShowsTheHooksOfHostsThatAreResetFirst(t *testing.T) {
 	out := dryRunOf(t, site.executor(), Command{Goal: plan.Recover{}})
 	if got := regexp.MustCompile(`(before|after)-\d`).FindAllString(out, -1); !slices.Equal(got, []string{"before-2", "after-2"}) {
 		t.Errorf("got %q in:\n%s", got, out)
+	}
+}
+
+func TestDryRunShowsWarnings(t *testing.T) {
+	site := newFakeSite(t, 1)
+	e := site.executor()
+	e.op.Snapshot.Objects.Syncer = []kube.SyncerStatus{{Result: "Failed", Message: "from the syncer"}}
+	dryRunOf(t, e, Command{Goal: restoreOf(e), Warn: func(context.Context, plan.Plan) { site.Settings.Report.Warn("from the command") }})
+	if said := site.Said(); !strings.Contains(said, "from the syncer") || !strings.Contains(said, "from the command") {
+		t.Errorf("got:\n%s", said)
 	}
 }

@@ -65,6 +65,8 @@ func New(op *operation.Operation, inputs Inputs) *Executor { return &Executor{In
 // Command is what a command adds to the loop.
 type Command struct {
 	Goal plan.Goal
+	// Warn shows the command's own warnings about a plan, even in a dry run. It can be nil.
+	Warn func(context.Context, plan.Plan)
 	// Confirm asks whether the plan may run, after it has called PrintConsequences. If it's nil, there's no question.
 	Confirm func(context.Context, *cli.Confirmer, plan.Plan) error
 	// Summary prints the outcome. The plan is the one that the user has confirmed, or nil if there was nothing to do.
@@ -81,11 +83,15 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 	case len(p) == 0:
 		op.ReleaseLeftoverLease(ctx)
 		return e.finish(c, nil)
-	case op.Options.DryRun == "client":
+	}
+	op.WarnOfSyncerProblems(e.state.Objects.Syncer)
+	if c.Warn != nil {
+		c.Warn(ctx, p)
+	}
+	if op.Options.DryRun == "client" {
 		return e.printPlan(ctx, p)
 	}
 	if skipped, idle := e.survey(ctx, p); idle {
-		op.WarnOfSyncerProblems(e.state.Objects.Syncer)
 		if _, err := step.Run(ctx, skipped, op.Settings.Report); err != nil {
 			return err
 		}
@@ -93,9 +99,6 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 		return e.finish(c, p)
 	}
 
-	if !p[0].Scope.WithoutAPI {
-		op.FindSyncer(ctx)
-	}
 	if err := e.confirm(ctx, c, p); err != nil {
 		return err
 	}

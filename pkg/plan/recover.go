@@ -24,8 +24,8 @@ func (g Recover) next(s *health.Snapshot) Stage {
 		stage := g.takeOver(s, d)
 		stage.Checks = append(stage.Checks, ControllersAreOurs)
 		return stage
-	} else if awaited := on(d.awaited()).Hosts; len(awaited) > 0 {
-		return grow(s, func(c controller) bool { return HostOf(c.Host).In(awaited) })
+	} else if slices.ContainsFunc(s.Controllers, d.awaits) {
+		return grow(s, d.awaits)
 	}
 	return Stage{}
 }
@@ -74,12 +74,17 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	return stage
 }
 
+// isLost reports whether a controller hasn't responded at all.
+func isLost(c controller) bool {
+	return c.SSH != nil && c.SSH.Kind == health.Unreachable && !c.SSH.Connected
+}
+
 // checkLost returns an error for each controller that the recovery can't stop, although it isn't lost.
 func checkLost(s *health.Snapshot, survivor controller) []error {
 	var problems []error
 	for _, c := range s.Controllers {
 		switch {
-		case c.Listed && c.SSH != nil && (c.SSH.Kind != health.Unreachable || c.SSH.Connected):
+		case c.Listed && c.SSH != nil && !isLost(c):
 			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or "+
 				"power it off", c.SSH.Err()))
 		case !c.Listed && c.EtcdData && c.CA == survivor.CA:

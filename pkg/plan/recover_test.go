@@ -172,6 +172,17 @@ func recoverCases() goalCases {
 		"it has returned too late": {3, 0, func(d draft) { d.halt(1, 1); d.cp(1).Checkpoint.Isolated = true },
 			[]string{"refuse", "ha-eject", "cp1"}},
 		"two control planes": {3, 0, func(d draft) { d.form(1) }, []string{"refuse", "a quorum of their own on cp2"}},
+		"the connection to a reset host is lost": {5, 0, func(d draft) {
+			twoOfFive(d)
+			d.runUntil(recoverGoal, "write-checkpoint")
+			d.powerOff(2)
+			d.cp(2).SSH.Connected = true
+		}, []string{"refuse: cp2"}},
+		"a reset host is lost for good": {5, 0, func(d draft) {
+			twoOfFive(d)
+			d.runUntil(recoverGoal, "write-checkpoint")
+			d.powerOff(2)
+		}, []string{"nothing"}},
 		"the next run only adds the other survivors": {5, 0, func(d draft) {
 			twoOfFive(d)
 			d.runUntil(recoverGoal, "write-checkpoint")

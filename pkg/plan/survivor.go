@@ -145,17 +145,11 @@ func (d situation) working() bool {
 	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, Candidate.isAlone)
 }
 
-// awaited returns the reachable controllers that a recovery still has to add.
-func (d situation) awaited() []controller {
-	var awaited []controller
-	for _, c := range d.candidates {
-		if slices.ContainsFunc(d.candidates, func(survivor Candidate) bool {
-			return survivor.Data == Available && slices.Contains(survivor.progress().Joining, c.Target)
-		}) {
-			awaited = append(awaited, c.Controller)
-		}
-	}
-	return awaited
+// awaits reports whether a recovery still has to add a controller. It doesn't wait for one that's lost.
+func (d situation) awaits(c controller) bool {
+	return c.Listed && !isLost(c) && slices.ContainsFunc(d.candidates, func(survivor Candidate) bool {
+		return survivor.Data == Available && slices.Contains(survivor.progress().Joining, c.Target)
+	})
 }
 
 // members returns etcd's members before the recovery.

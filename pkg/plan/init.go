@@ -152,12 +152,12 @@ func checkPeers(s *health.Snapshot, controllers []controller, members []etcd.Mem
 }
 
 // withNewPeers returns the controllers whose unicast peers may change. A controller that joins a running cluster turns
-// on its load balancing once the others know it. Those of a new cluster know each other from the start.
+// on its load balancing once the others know it. Those of a new cluster know each other from the start,
+// unless a host still has the k0s.yaml of a previous cluster.
 func withNewPeers(s *health.Snapshot, seed controller, controllers, members []controller) []controller {
-	switch {
-	case !s.Endpoint.Unicast || !hasCA(seed):
-		return nil
-	case len(members) < len(controllers), slices.ContainsFunc(controllers, func(c controller) bool { return c.StalePeers }):
+	grows := hasCA(seed) && len(members) < len(controllers)
+	stale := slices.ContainsFunc(controllers, func(c controller) bool { return c.StalePeers })
+	if s.Endpoint.Unicast && (grows || stale) {
 		return controllers
 	}
 	return nil

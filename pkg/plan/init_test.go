@@ -67,7 +67,9 @@ func initCases() goalCases {
 			[]string{"refuse", "!ha-update"}},
 
 		"unicast in a new cluster": {0, 3, func(d draft) { d.Endpoint.Unicast = true }, []string{"!update-peers"}},
-		"a new unicast peer":       {1, 1, func(d draft) { d.Endpoint.Unicast = true }, []string{"join(cp2)", "update-peers(cp1 cp2)"}},
+		"an old k0s.yaml with other peers": {0, 2, func(d draft) { d.Endpoint.Unicast, d.cp(1).StalePeers = true, true },
+			[]string{"join(cp2)", "update-peers(cp1 cp2)"}},
+		"a new unicast peer": {1, 1, func(d draft) { d.Endpoint.Unicast = true }, []string{"join(cp2)", "update-peers(cp1 cp2)"}},
 
 		"a worker is stopped":           {3, 0, func(d draft) { d.Workers[0].Service = "failed" }, []string{"join-workers(w1)"}},
 		"a worker isn't ready":          {3, 0, func(d draft) { d.Objects.Nodes[0].Ready = false }, []string{"tolerated(w1)"}},

@@ -102,12 +102,16 @@ func (AwaitAPI) Describe() Description {
 }
 
 // AddExternalAddress writes the load balancer's address to the k0s.yaml of members, and restarts one after the other.
-type AddExternalAddress struct{ On }
+type AddExternalAddress struct {
+	On
+	// Active are those of the hosts on which k0s runs before the stage, so that clients notice the restart.
+	Active []Host
+}
 
 // Describe implements Action.
 func (a AddExternalAddress) Describe() Description {
 	return a.describe("add-external-address", "Add externalAddress to running controllers",
-		Consequence{Restarts, "k0s will restart on %s, which interrupts each API server for a few seconds.", a.Hosts})
+		Consequence{Restarts, "k0s will restart on %s, which interrupts each API server for a few seconds.", a.Active})
 }
 
 func (a AddExternalAddress) effect(p prediction) {

@@ -47,10 +47,11 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		fresh     = on(filter(controllers, isNew), filter(workers, isNewWorker)...)
 		stopped   = on(filter(members, func(c controller) bool { return !c.Running }))
 		bypassing = filter(members, func(c controller) bool { return c.Bypasses })
+		active    = filter(bypassing, func(c controller) bool { return c.Service == "active" })
 		joining   = filter(except(controllers, seed), func(c controller) bool { return !isReady(c, stage.Scope.Members) })
 		peers     = withNewPeers(s, seed, controllers, members)
 	)
-	stage.checkRestarts(s, bypassing, peers)
+	stage.checkRestarts(s, active, peers)
 
 	stage.add(
 		PrepareHosts{On: fresh},
@@ -64,7 +65,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	stage.addIf(hasCA(seed), StartControllers{stopped})
 	stage.add(ReservedServers, VirtualAddress)
 	stage.addIf(len(stopped.Hosts) > 0 || !seed.Serving(), AwaitAPI{Started: stopped.Hosts})
-	stage.add(AddExternalAddress{on(bypassing)})
+	stage.add(AddExternalAddress{On: on(bypassing), Active: on(active).Hosts})
 	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
 	stage.add(
 		HealthCheckCertificate,
@@ -165,8 +166,8 @@ func withNewPeers(s *health.Snapshot, seed controller, controllers, members []co
 
 // checkRestarts refuses to restart running controllers if k0s's next leader could delete workloads. A control plane
 // that can't tolerate a failure still gets its new peer, because that may replace a dead controller.
-func (stage *Stage) checkRestarts(s *health.Snapshot, bypassing, withNewPeers []controller) {
-	converts := slices.ContainsFunc(bypassing, func(c controller) bool { return c.Service == "active" })
+func (stage *Stage) checkRestarts(s *health.Snapshot, converted, withNewPeers []controller) {
+	converts := len(converted) > 0
 	restarts := converts || len(withNewPeers) > 0 && etcd.Tolerates(etcd.Voters(s.Etcd.Members)) > 0
 	findings := health.LeaderChange(s)
 	if !restarts || len(findings) == 0 {

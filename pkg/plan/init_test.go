@@ -61,6 +61,8 @@ func initCases() goalCases {
 
 		"a conversion": {2, 0, func(d draft) { d.cp(2).Bypasses, d.Workers[0].Bypasses = true, true },
 			[]string{"configure-load-balancer", "add-external-address(cp2)\n  affects(cp2)", "repoint-workers(w1)\n  affects(w1)"}},
+		"a conversion of a stopped controller": {1, 0, func(d draft) { d.stop(1); d.cp(1).Bypasses = true },
+			[]string{"start-first(cp1)", "add-external-address(cp1)", "!affects"}},
 		"different manifests": {2, 0, draft.divergeManifests, []string{"warn: "}},
 		// ha-update refuses until the conversion is done, so it can't be the fix.
 		"a conversion with different manifests": {2, 0, func(d draft) { d.divergeManifests(); d.cp(2).Bypasses = true },

@@ -166,8 +166,9 @@ func TestConfirmRestart(t *testing.T) {
 		yes    bool
 		code   int
 	}{
-		"running controllers": {plan.AddExternalAddress{On: cp1}, false, cli.ExitRefused},
-		"--yes":               {plan.AddExternalAddress{On: cp1}, true, cli.ExitDone},
+		"running controllers": {plan.AddExternalAddress{On: cp1, Active: cp1.Hosts}, false, cli.ExitRefused},
+		"--yes":               {plan.AddExternalAddress{On: cp1, Active: cp1.Hosts}, true, cli.ExitDone},
+		"stopped controllers": {plan.AddExternalAddress{On: cp1}, false, cli.ExitDone},
 		"nothing to convert":  {plan.JoinControllers{On: cp1}, false, cli.ExitDone},
 	} {
 		confirmer := &cli.Confirmer{Out: io.Discard, Yes: c.yes}

@@ -70,7 +70,7 @@ func (o *Options) Run(ctx context.Context) error {
 // confirmRestart asks before the command interrupts API servers, and returns an error if the user declines.
 func confirmRestart(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
 	execute.PrintConsequences(confirmer.Out, p)
-	if _, restarts := plan.Find[plan.AddExternalAddress](p); !restarts {
+	if conversion, _ := plan.Find[plan.AddExternalAddress](p); len(conversion.Active) == 0 {
 		return nil
 	}
 	return confirmer.Confirm(ctx, "Restart k0s?", "rerun with --yes")

@@ -175,6 +175,7 @@ func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	if e.state != nil { // otherwise, the operation has just connected
 		if e.done.predicted != nil {
 			e.done.failedWorkers = e.failedWorkers()
+			e.op.ResetWaits()
 		}
 		if err := e.op.Reinspect(ctx); err != nil {
 			return nil, err

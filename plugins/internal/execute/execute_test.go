@@ -3,11 +3,13 @@ package execute
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
@@ -51,4 +53,26 @@ func TestAStageDoesNotAdoptSectionsThatTheUserHasNotSeen(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	site.expectOnlyReads()
+}
+
+func TestAWaitThatHasExpiredOnlyRepeatsAfterAStage(t *testing.T) {
+	site := newFakeSite(t, 1)
+	site.api = nil // k0s seems to be starting
+	e := site.executor()
+	e.op.Options.NotAwaited = func(health.Controller) bool { return false }
+	waits := func() int {
+		site.Output.Reset()
+		if _, err := e.Observe(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		return strings.Count(site.Output.String(), "waiting until")
+	}
+	waits() // the operation has just connected
+	first, second := waits(), waits()
+	if err := e.Execute(t.Context(), plan.Plan{{}}); err != nil {
+		t.Fatal(err)
+	}
+	if third := waits(); first != 1 || second != 0 || third != 1 {
+		t.Errorf("got %d, %d and %d waits", first, second, third)
+	}
 }

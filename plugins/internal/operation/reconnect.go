@@ -41,6 +41,7 @@ func (op *Operation) ignoreOwnLease() {
 // connectAgain needs two contexts, because inspecting a controller leaves questions for later.
 func (op *Operation) connectAgain(ctx, limited context.Context) error {
 	op.disconnect()
+	op.ResetWaits()
 	op.ControlPlane = op.Options.NewControlPlane(op.Settings, op.connect)
 	op.LoadBalancer = loadbalancer.New(op.Settings, op.Options.Cluster.LoadBalancer)
 	op.Inspect(ctx)

@@ -59,6 +59,9 @@ func (op *Operation) Settle(ctx context.Context) error {
 	return op.checkKubeconfig(ctx)
 }
 
+// ResetWaits makes Settle wait again for what it has given up on. Call it after hosts have changed.
+func (op *Operation) ResetWaits() { op.expired = nil }
+
 // ignoreWorkersInMaintenance makes the steps leave workers alone that are out of service.
 func (op *Operation) ignoreWorkersInMaintenance() {
 	for _, m := range op.Workers {

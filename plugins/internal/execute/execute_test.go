@@ -76,3 +76,16 @@ func TestAWaitThatHasExpiredOnlyRepeatsAfterAStage(t *testing.T) {
 		t.Errorf("got %d, %d and %d waits", first, second, third)
 	}
 }
+
+func TestEachObservationInspectsTheLoadBalancers(t *testing.T) {
+	site := newFakeSite(t, 1)
+	e := site.executor()
+	p := mustPlan(t, e, plan.Join{})
+	site.writeOwnSections()
+	if _, err := e.Observe(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := e.Check(t.Context(), p[0]); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), balancerIP) {
+		t.Errorf("got %v", err)
+	}
+}

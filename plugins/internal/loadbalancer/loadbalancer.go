@@ -85,6 +85,11 @@ func (lb *LoadBalancer) Inspect(ctx context.Context, connect machine.ConnectFunc
 	})
 }
 
+// Reinspect collects the state of the working hosts again, over the same connections.
+func (lb *LoadBalancer) Reinspect(ctx context.Context) error {
+	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return h.read(ctx, lb) })
+}
+
 // Close closes all connections.
 func (lb *LoadBalancer) Close() {
 	for _, h := range slices.Concat(lb.Hosts, lb.Unreachable) {
@@ -99,18 +104,26 @@ func (h *HAProxyMachine) inspect(ctx context.Context, connect machine.ConnectFun
 	if h.Conn, err = connect(ctx, h.Entry.Conn); err != nil {
 		return err
 	}
-	if h.Facts, err = h.Conn.Facts(ctx); err != nil {
+	return h.read(ctx, lb)
+}
+
+// read collects the state of a connected host.
+func (h *HAProxyMachine) read(ctx context.Context, lb *LoadBalancer) error {
+	facts, err := h.Conn.Facts(ctx)
+	if err != nil {
 		return err
 	}
+	h.Facts, h.issuer, h.expires = facts, "", time.Time{}
 	if h.Entry.Address() == "" { // the file only has a name or a forwarded port
 		if address, err := machine.ClusterAddress(&config.HostEntry{Conn: h.Entry.Conn}, h.Facts); err == nil {
 			h.Entry.PrivateAddress = address.String()
 		}
 	}
-	h.cfg, err = h.Conn.ReadFile(ctx, lb.Config.ConfigPath)
+	cfg, err := h.Conn.ReadFile(ctx, lb.Config.ConfigPath)
 	if err := unlessAbsent(err); err != nil {
 		return err
 	}
+	h.cfg = cfg
 	return h.readCertificate(ctx)
 }
 

@@ -89,6 +89,7 @@ func (op *Operation) Reinspect(ctx context.Context) error {
 	cp.IncludeAll()
 	var inspecting sync.WaitGroup
 	inspecting.Go(func() { machine.ReinspectWorkers(ctx, op.Workers, op.Settings.Parallel) })
+	inspecting.Go(func() { _ = op.LoadBalancer.Reinspect(ctx) }) // the checks and steps that need a host report its error
 	cp.Retry(ctx, op.retry)
 	cp.Refresh(ctx)
 	inspecting.Wait()

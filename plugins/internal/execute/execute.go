@@ -46,6 +46,8 @@ type findings struct {
 	release *machine.Release
 	syncer  *syncerinstall.Installation
 	restore restoration
+	// outdated is set if another command has run since the checks. The same actions may need other findings now.
+	outdated bool
 }
 
 // progress is what the run has done so far.
@@ -212,6 +214,11 @@ func (e *Executor) failedWorkers() []error {
 // Execute implements loop.Cluster.
 func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	stage := p[0]
+	if e.found.outdated {
+		if err := e.Check(ctx, stage); err != nil {
+			return err
+		}
+	}
 	if err := e.use(stage.Scope); err != nil {
 		return err
 	}

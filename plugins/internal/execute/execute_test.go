@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
@@ -88,4 +89,21 @@ func TestEachObservationInspectsTheLoadBalancers(t *testing.T) {
 	if err := e.Check(t.Context(), p[0]); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), balancerIP) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestChecksRunAgainAfterAnotherCommand(t *testing.T) {
+	const upgraded = "v1.37.0+k0s.0"
+	site := newFakeSite(t, 1)
+	e := site.executor()
+	p := mustPlan(t, e, plan.Join{})
+	site.Hosts[cp1IP].State.K0sVersion = upgraded
+	answerOn(site.Hosts[cp1IP], " status -o json",
+		`{"Version":"`+upgraded+`","Role":"controller","ClusterConfig":{"spec":{"api":{"externalAddress":"`+balancerIP+`"}}}}`)
+	if err := site.api.RecordOperation(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := loop.Apply(t.Context(), e, plan.Join{}, p); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), upgraded) {
+		t.Errorf("got %v", err)
+	}
+	site.expectOnlyReads()
 }

@@ -28,6 +28,9 @@ func (e *Executor) Lock(ctx context.Context, stage plan.Stage) (context.Context,
 		}
 		l.release = append(l.release, release)
 	}
+	if !l.hosts && !stage.Scope.WithoutAPI { // this command's own Lease would hide the previous one
+		e.found.outdated = e.op.CheckUpToDate(ctx) != nil
+	}
 	if !l.lease && !stage.Scope.WithoutAPI {
 		locked, release, err := e.op.LockLease(ctx)
 		if err != nil {

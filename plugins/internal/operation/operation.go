@@ -416,12 +416,19 @@ func noLease(ctx context.Context) (context.Context, func(), error) { return ctx,
 
 // lockLease is like LockLease, but refuses if another command has run since this one observed the hosts.
 func (op *Operation) lockLease(ctx context.Context) (locked context.Context, release func(), err error) {
-	if k, err := op.ControlPlane.API(ctx); err == nil {
-		if err := k.CheckNoOperationSince(ctx, op.began); err != nil {
-			return nil, nil, cli.Refuse("%w", err)
-		}
+	if err := op.CheckUpToDate(ctx); err != nil {
+		return nil, nil, cli.Refuse("%w", err)
 	}
 	return op.LockLease(ctx)
+}
+
+// CheckUpToDate returns an error if another command has run since this one observed the hosts, or if the Lease is
+// unreadable. Without a running control plane, it returns nil.
+func (op *Operation) CheckUpToDate(ctx context.Context) error {
+	if k, err := op.ControlPlane.API(ctx); err == nil {
+		return k.CheckNoOperationSince(ctx, op.began)
+	}
+	return nil
 }
 
 // CheckUnlocked returns an error if another command has held the Lease since this one observed the hosts.

@@ -26,10 +26,13 @@ func (e *Executor) Check(ctx context.Context, stage plan.Stage) error {
 	e.found.outdated = false
 	problems := slices.Concat(stage.Problems, e.runChecks(ctx, stage))
 	switch {
+	case ctx.Err() != nil: // then the checks have failed, too
+		e.locks.lost = context.Cause(ctx)
+		return ctx.Err()
 	case len(problems) > 0 && e.HasChanged():
 		return cli.Refuse("%w", errors.Join(problems...))
 	case e.locks.hosts: // no other command runs
-		return errors.Join(ctx.Err(), cli.Preflight(problems))
+		return cli.Preflight(problems)
 	}
 	return e.op.Preflight(ctx, problems)
 }

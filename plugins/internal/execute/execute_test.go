@@ -107,3 +107,14 @@ func TestChecksRunAgainAfterAnotherCommand(t *testing.T) {
 	}
 	site.expectOnlyReads()
 }
+
+func TestAnInterruptedCheckIsNotARefusal(t *testing.T) {
+	e := newFakeSite(t, 1).executor()
+	p := mustPlan(t, e, plan.Join{})
+	e.done.result.Steps = 1
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := e.Check(ctx, p[0]); cli.ExitCode(err) != cli.ExitInterrupted {
+		t.Errorf("got %v", err)
+	}
+}

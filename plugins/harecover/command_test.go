@@ -110,3 +110,11 @@ func TestYesDoesNotReplaceACluster(t *testing.T) {
 		}
 	}
 }
+
+func TestJoinsShowTheirConsequencesWithoutAQuestion(t *testing.T) {
+	p := plan.Plan{{Actions: []plan.Action{plan.UpdatePeers{On: plan.On{Hosts: []plan.Host{{Name: "cp1"}}}}}}}
+	var out bytes.Buffer
+	if err := confirm(t.Context(), &cli.Confirmer{Out: &out}, p, nil, nil); err != nil || !strings.Contains(out.String(), "cp1") {
+		t.Errorf("got %v after:\n%s", err, &out)
+	}
+}

@@ -40,9 +40,7 @@ func (o *Options) recover(ctx context.Context) error {
 			cp.WarnOfVolumes(ctx, cp.Seed, machine.KubeletNames(controlplane.Machines(e.Controllers(reset.Hosts)))...)
 		},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			if before = e.State(); len(p) == 1 && !takesOver(p) { // the other controllers only have to join
-				return nil
-			}
+			before = e.State()
 			findings := describe(ctx, cp, before, o.now())
 			return op.Settings.Report.Prompt(func() error { return confirm(ctx, confirmer, p, findings, o.PoweredOff) })
 		},
@@ -116,6 +114,10 @@ func age(ctx context.Context, m *controlplane.Controller, now time.Time) string 
 // confirm shows the findings and the plan's consequences, and asks for confirmation. For each unreachable controller
 // that could be part of another control plane, the user has to type its name, unless it's in poweredOff.
 func confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan, findings, poweredOff []string) error {
+	if !takesOver(p) { // the other controllers only have to join
+		execute.PrintConsequences(confirmer.Out, p)
+		return nil
+	}
 	heading := "A recovery was interrupted:"
 	force, forces := plan.Find[plan.ForceNewCluster](p)
 	if forces {

@@ -58,7 +58,7 @@ func (o *Options) restore(ctx context.Context) error {
 				return err
 			}
 			return op.Settings.Report.Prompt(func() error {
-				announce(confirmer.Out, file, counts, e.DescribeRestore(), p)
+				announce(confirmer.Out, file, counts, e.DescribeRestore(p), p)
 				return o.confirmRestore(ctx, confirmer, p)
 			})
 		},

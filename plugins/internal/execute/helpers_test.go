@@ -57,6 +57,7 @@ func newFakeSite(t *testing.T, members int) fakeSite {
 		lb.Files[haproxy.DefaultConfigPath] = string(haproxy.Render(spec.WithDefaults(), haproxy.NewSlots(servers, 2)))
 	}
 	for _, h := range w.Hosts {
+		answerOn(h, "- - - - missing", "0 - - - - missing") // a file's state
 		answerOn(h, "du -sckL", "1024")
 		answerOn(h, "df -Pk", "10000000")
 		answerOn(h, " -c -W ", "0\n") // HAProxy accepts a configuration

@@ -46,7 +46,10 @@ func (e *Executor) checkBackupFits(ctx context.Context) (problems []error) {
 }
 
 // DescribeRestore returns a line for each change of a host's k0s version, and for each file from the backup.
-func (e *Executor) DescribeRestore() []string {
+func (e *Executor) DescribeRestore(p plan.Plan) []string {
+	if _, due := plan.Find[plan.RestoreFiles](p); !due { // an interrupted run has done both
+		return nil
+	}
 	r := e.found.restore
 	return append(r.binaries.describe(r.binaries.changing), describeFiles(r.files)...)
 }

@@ -88,3 +88,12 @@ func TestRestoreRefusesAHostThatRunsAWorker(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestRestoreOnlyAnnouncesTheFilesThatItWrites(t *testing.T) {
+	e := newFakeSite(t, 0).executor()
+	e.Backup.ConfigFiles = map[string]k0s.ConfigFile{"/etc/k0s/audit.yaml": {}}
+	p := mustPlan(t, e, restoreOf(e))
+	if all, last := e.DescribeRestore(p), e.DescribeRestore(p[2:]); len(all) != 1 || len(last) != 0 {
+		t.Errorf("got %q, and %q for only the last stage", all, last)
+	}
+}

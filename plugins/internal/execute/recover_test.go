@@ -95,3 +95,10 @@ func TestOtherSurvivorsKeepTheirNetworkPlugin(t *testing.T) {
 		t.Errorf("got %v after:\n%s", err, did)
 	}
 }
+
+func TestRecoveryAddsNothingToTheClusterFile(t *testing.T) {
+	site, _ := lostQuorumSite(t)
+	if reason, err := site.executor().step(plan.FileEntries).Skip(t.Context()); err != nil || reason == "" {
+		t.Errorf("got %q, %v", reason, err)
+	}
+}

@@ -133,6 +133,9 @@ func (e Entries) Add(title string) step.Step {
 		ID:    "add-to-file",
 		Title: title,
 		Skip: func(context.Context) (string, error) {
+			if len(e.targets) == 0 { // then it may have no path either
+				return "already there", nil
+			}
 			file, err := e.added()
 			switch {
 			case err != nil:

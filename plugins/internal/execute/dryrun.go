@@ -54,6 +54,8 @@ func (e *Executor) laterStep(stage plan.Stage, action plan.Action) step.Step {
 		return machine.Prepare(title, e.op.Settings, hosts)
 	case plan.RunHooks:
 		return machine.RunHooks(title, e.op.Settings, hosts, a.When)
+	case plan.RestoreFiles: // the first stage's checks have found them
+		return e.steps([]plan.Action{a})[0]
 	}
 	return step.Step{Title: title}
 }

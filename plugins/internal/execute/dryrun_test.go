@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
@@ -59,5 +60,14 @@ func TestDryRunShowsWarnings(t *testing.T) {
 	dryRunOf(t, e, Command{Goal: restoreOf(e), Warn: func(context.Context, plan.Plan) { site.Settings.Report.Warn("from the command") }})
 	if said := site.Said(); !strings.Contains(said, "from the syncer") || !strings.Contains(said, "from the command") {
 		t.Errorf("got:\n%s", said)
+	}
+}
+
+func TestDryRunShowsTheFilesInABackup(t *testing.T) {
+	const path = "/etc/k0s/audit.yaml"
+	e := newFakeSite(t, 0).executor()
+	e.Backup.ConfigFiles = map[string]k0s.ConfigFile{path: {}}
+	if out := dryRunOf(t, e, Command{Goal: restoreOf(e)}); !strings.Contains(out, path) {
+		t.Errorf("got:\n%s", out)
 	}
 }

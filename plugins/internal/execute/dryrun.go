@@ -14,7 +14,7 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 	for i, stage := range p {
 		for _, a := range stage.Actions {
 			_, needsAPI := a.(plan.Configure)
-			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || onlyReadsFile(a) {
+			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || isKnownInAdvance(a) {
 				steps = append(steps, e.steps([]plan.Action{a})...)
 			} else {
 				steps = append(steps, step.Step{Title: a.Describe().Title})
@@ -37,11 +37,11 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 	return e.op.PrintPlanned(planned)
 }
 
-// onlyReadsFile reports whether the details of an action come from the cluster file, so that they're known before the
-// earlier stages have run. The plan has to show all commands from there that run as root.
-func onlyReadsFile(a plan.Action) bool {
+// isKnownInAdvance reports whether the details of an action come from the cluster file or the backup, so that they don't
+// depend on earlier stages. The plan has to show what root runs and writes from those two.
+func isKnownInAdvance(a plan.Action) bool {
 	switch a.(type) {
-	case plan.PrepareHosts, plan.RunHooks:
+	case plan.PrepareHosts, plan.RunHooks, plan.RestoreFiles, plan.StageVersion:
 		return true
 	}
 	return false

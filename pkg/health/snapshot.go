@@ -110,6 +110,11 @@ type Controller struct {
 	Doubt   *Cause     `json:",omitempty"` // why that server isn't known to be ready, with the same version
 	Zone    string     // from the label topology.kubernetes.io/zone in its flags
 
+	// ha-eject finds its target by these fields, too. They're only observed for plans.
+	Aliases      []string   `json:",omitempty"` // other names, from the cluster file and the host
+	FileAddress  netip.Addr `json:",omitzero"`  // its privateAddress, or else its IP address for SSH
+	NodeOverride string     `json:",omitempty"` // from --hostname-override in k0s's service
+
 	CA          string     // fingerprint of its cluster's CA; empty if it belongs to no cluster
 	Config      *Cause     `json:",omitempty"` // why its k0s.yaml is invalid
 	PeerAddress netip.Addr // in its k0s.yaml
@@ -157,11 +162,11 @@ func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {
 // Runs reports whether the etcd member is the controller's, by the member's ID or address. Unlike Member, it doesn't go
 // by the name, which a reinstalled host shares with the member that it has left behind.
 func (c Controller) Runs(member etcd.Member) bool {
-	return c.ownID() != 0 && c.ownID() == member.ID || c.Address.IsValid() && member.HasAddress(c.Address)
+	return c.OwnID() != 0 && c.OwnID() == member.ID || c.Address.IsValid() && member.HasAddress(c.Address)
 }
 
-// ownID returns the ID of the controller's member, from etcd or its files. It's 0 if neither has one.
-func (c Controller) ownID() uint64 {
+// OwnID returns the ID of the controller's member, from etcd or its files. It's 0 if neither has one.
+func (c Controller) OwnID() uint64 {
 	if c.MemberID == 0 && c.Stored != nil {
 		return c.Stored.Status.ID
 	}

@@ -51,6 +51,9 @@ type Node struct {
 	Taints []corev1.Taint    `json:"-"`
 }
 
+// Responds reports whether the kubelet is known to run.
+func (n Node) Responds() bool { return n.Ready || n.NoNetwork }
+
 // Nodes lists all Nodes, sorted by name.
 func (c *Cluster) Nodes(ctx context.Context) ([]Node, error) {
 	list, err := c.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})

@@ -122,7 +122,8 @@ type JoinControllers struct{ On }
 func (a JoinControllers) Describe() Description { return a.describe("join", "Join the controllers") }
 
 func (a JoinControllers) effect(p prediction) {
-	ca := p.CA()
+	ca, seed := p.CA(), chooseSeed(reachable(p.Snapshot))
+	cluster := p.Etcd.Views[seed.MemberID].Status.Cluster
 	p.eachController(a.Hosts, func(c *controller) {
 		members := slices.Clone(p.Etcd.Members)
 		if !isVoter(*c, members) {
@@ -130,8 +131,8 @@ func (a JoinControllers) effect(p prediction) {
 			delete(p.Etcd.Views, c.MemberID)
 			member := p.memberFor(c)
 			members = append(filter(members, func(m etcd.Member) bool { return !m.HasAddress(c.Address) }), member)
-			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID}}
-			c.Disabled, c.Bypasses = false, false
+			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID, Cluster: cluster}}
+			c.Disabled, c.Bypasses, c.Version = false, false, seed.Version
 		}
 		c.CA, c.EtcdData, c.Token = ca, true, false
 		p.start(c)

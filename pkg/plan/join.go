@@ -25,66 +25,92 @@ func (g Join) next(s *health.Snapshot) Stage {
 // grow plans the joins of the wanted controllers, and of all workers in the state. The load balancer only sends traffic
 // to a controller once it's an etcd voter and its API server is ready.
 func grow(s *health.Snapshot, wanted func(controller) bool) Stage {
+	g := growthOf(s, wanted, "")
+	if len(g.join) == 0 { // it has no seed
+		return g.Stage
+	}
+	g.checkRestarts(s, nil, g.peers)
+	g.add(g.join...)
+	g.add(UpdatePeers{on(g.peers)}, AllServers)
+	g.add(g.configure...)
+	g.add(ConfigMap, FileEntries, AwaitWorkers{})
+	g.add(g.verify...)
+	g.Last = true
+	return g.Stage
+}
+
+// growth is a stage that adds hosts. Its actions aren't added yet, because a replacement puts its own between them.
+type growth struct {
+	Stage
+	joining                 []controller // that aren't ready members yet
+	peers                   []controller // whose unicast peers may change
+	join, configure, verify []Action
+}
+
+// growthOf returns the problems and the actions of a growth. leaving is the ID of a controller that's being replaced,
+// or empty.
+func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) growth {
 	if len(reachable(s)) == 0 {
-		return refuse(sshProblems(unreachable(s))...)
+		return growth{Stage: refuse(sshProblems(unreachable(s))...)}
 	}
 	seed := chooseSeed(reachable(s))
 	members, problems := membersOf(s, seed)
 	if len(problems) > 0 {
-		return refuse(problems...)
+		return growth{Stage: refuse(problems...)}
 	}
-	stage := Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}, Checks: []Check{
+	g := growth{Stage: Stage{Scope: Scope{Seed: HostOf(seed.Host)}, Checks: []Check{
 		BalancersWork, HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
-	}}
-	controllers := stage.chooseControllers(s, members, wanted)
-	stage.refuse(stage.compareMembers(s, controllers, members, len(stage.Problems) == 0)...)
-	workers := stage.chooseWorkers(s, true)
+	}}}
+	controllers := g.chooseControllers(s, members, wanted, leaving)
+	g.refuse(g.compareMembers(s, controllers, members, len(g.Problems) == 0)...)
+	workers := g.chooseWorkers(s, true)
 
 	var (
 		voters    = filter(controllers, func(c controller) bool { return isVoter(c, members) })
 		newcomers = filter(controllers, func(c controller) bool { return !isVoter(c, members) })
+		staying   = filter(controllers, func(c controller) bool { return c.ID != leaving })
 		fresh     = on(filter(controllers, isNew), filter(workers, isNewWorker)...)
-		peers     = withNewPeers(s, seed, controllers, voters)
 	)
 	if len(newcomers) > 0 {
-		stage.refuse(checkPeers(s, controllers, members)...)
+		g.refuse(checkPeers(s, controllers, members)...)
 	}
-	stage.refuse(slices.Concat(checkVoters(s, voters, newcomers, members), checkSettings(s, seed, voters))...)
-	stage.refuse(s.Objects.CheckIdle())
-	stage.checkRestarts(s, nil, peers)
+	g.refuse(slices.Concat(checkVoters(s, voters, newcomers, members), checkSettings(s, seed, voters))...)
+	g.refuse(s.Objects.CheckIdle())
 
-	stage.add(
+	g.joining = filter(except(staying, seed), func(c controller) bool { return !isReady(c, members) })
+	g.peers = withNewPeers(s, seed, controllers, voters)
+	g.join = []Action{
 		PrepareHosts{On: fresh},
 		CopyFiles{On: on(filter(controllers, lacksFiles))},
 		RunHooks{On: fresh, When: "before"},
 		InstallK0s{On: fresh},
 		AllowSyncer{Joining: on(newcomers, workers...).Hosts},
-		JoinControllers{on(filter(except(controllers, seed), func(c controller) bool { return !isReady(c, members) }))},
-		UpdatePeers{on(peers)},
-		AllServers,
+		JoinControllers{on(g.joining)},
+	}
+	g.configure = []Action{
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},
 		SyncerLabels,
 		ClearTokens{on(controllers, workers...)},
 		BackupSchedule,
-		ConfigMap,
-		FileEntries,
-		AwaitWorkers{},
+	}
+	g.verify = []Action{
 		VerifyCluster{},
-		RunHooks{On: on(controllers, workers...), When: "after"},
-		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
-	)
-	return stage
+		RunHooks{On: on(staying, workers...), When: "after"},
+		DeleteCheckpoints{on(filter(staying, hasCheckpoint))},
+	}
+	return g
 }
 
 // chooseControllers returns the reachable controllers that are members or wanted. It tolerates members whose hosts are
 // unreachable over SSH if the API shows that they're healthy, so that other controllers can still join.
 func (stage *Stage) chooseControllers(s *health.Snapshot, members []etcd.Member,
-	wanted func(controller) bool) []controller {
+	wanted func(controller) bool, leaving string) []controller {
 	var chosen []controller
 	for _, c := range filter(s.Controllers, func(c controller) bool { return c.Listed }) {
 		i := slices.IndexFunc(members, c.Runs)
 		switch {
-		case i < 0 && !wanted(c) && c.Address.IsValid(): // without an address, it could be any member
+		case i < 0 && !wanted(c) && c.Address.IsValid(), // without an address, it could be any member
+			i < 0 && c.ID == leaving:
 			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(c.Host))
 		case c.SSH == nil:
 			chosen = append(chosen, c)

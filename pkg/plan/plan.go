@@ -29,6 +29,7 @@ type Stage struct {
 	Warnings []string
 	Checks   []Check
 	Scope    Scope
+	Removal  *Removal // what the checks of a removal are about
 	Actions  []Action
 	// Incomplete are the parts of the goal that the stage leaves out. The command fails with them at its end.
 	Incomplete []error
@@ -42,6 +43,8 @@ type Scope struct {
 	Seed Host
 	// Ignored are left alone.
 	Ignored []Host
+	// Leaving is the controller that the stage removes. Actions for all controllers leave it out.
+	Leaving []Host
 	// Tolerated were down before the stage, which doesn't depend on them.
 	Tolerated []Host
 	// Members are etcd's members, or nil if they aren't known yet.

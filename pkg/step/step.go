@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os/signal"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -191,11 +190,6 @@ func SkipIfNone[T any](list func() []T, reason string) func(context.Context) (st
 		}
 		return "", nil
 	}
-}
-
-// Index returns the position of the step with this ID, or -1.
-func Index(steps []Step, id string) int {
-	return slices.IndexFunc(steps, func(s Step) bool { return s.ID == id })
 }
 
 // Together returns a step that runs two independent steps at the same time. It has the ID of the first one. Both need

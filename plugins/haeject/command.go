@@ -1,5 +1,5 @@
 // Package haeject implements `kubectl ha-eject`. It drains and removes a controller or worker, healthy or dead. It
-// refuses if etcd could lose its quorum. The steps are in steps.go.
+// refuses if etcd could lose its quorum. The plan is in pkg/plan/eject.go.
 package haeject
 
 import (

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,8 +11,6 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/node"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
@@ -57,20 +54,6 @@ func TestHelp(t *testing.T) {
 	golden.Compare(t, "help", out.String())
 }
 
-// This order keeps etcd's quorum and prevents failed requests. Only the objects contain a dead host's name, so they're deleted
-// last.
-func TestOrder(t *testing.T) {
-	remove := []string{"check-removal", "announce-removal", "drain-load-balancer", "drain-node", "remove-member", "close-connections", "reset"}
-	join := []string{"join", "add-to-load-balancer"}
-	end := []string{"remove-from-load-balancer", "delete-objects"}
-	w := newWorld(t)
-	l := w.find(removalOptions{Name: "cp3", ReplacedBy: new(Replacement)})
-	steptest.Order(t, steps(w.op, l), slices.Concat(remove, end)...)
-	steptest.Order(t, l.withJoin(w.op, steps(w.op, l)), slices.Concat(join, remove, end)...)
-	l.first = true
-	steptest.Order(t, l.withJoin(w.op, steps(w.op, l)), slices.Concat(remove, join, end)...)
-}
-
 func TestInvalidCommandLines(t *testing.T) {
 	good := put(t)
 	for name, c := range map[string]struct {
@@ -108,17 +91,11 @@ func TestInvalidCommandLines(t *testing.T) {
 func TestComplete(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(o *Options)
-		want   removalOptions
+		want   string
 	}{
-		"defaults": {func(*Options) {}, removalOptions{
-			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, Snapshot: "etcd-prod-20260102T030405Z.db", EditFile: true,
-		}},
-		"--snapshot": {func(o *Options) { o.Snapshot = "mine.db" }, removalOptions{
-			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, Snapshot: "mine.db", EditFile: true,
-		}},
-		"--skip-snapshot": {func(o *Options) { o.SkipSnapshot = true }, removalOptions{
-			Name: "cp1", DrainFlags: operation.DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}, EditFile: true,
-		}},
+		"defaults":        {func(*Options) {}, "etcd-prod-20260102T030405Z.db"},
+		"--snapshot":      {func(o *Options) { o.Snapshot = "mine.db" }, "mine.db"},
+		"--skip-snapshot": {func(o *Options) { o.SkipSnapshot = true }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
@@ -128,8 +105,8 @@ func TestComplete(t *testing.T) {
 			if err := o.Validate(); err != nil {
 				t.Fatal(err)
 			}
-			if err := o.Complete(); err != nil || o.removalOptions != c.want {
-				t.Errorf("got %+v, %v", o.removalOptions, err)
+			if err := o.Complete(); err != nil || o.Snapshot != c.want || !o.EditFile || o.drain != operation.NewDrainFlags() {
+				t.Errorf("got %+v, %v", o, err)
 			}
 		})
 	}
@@ -142,10 +119,10 @@ func TestCompleteAddsReplacement(t *testing.T) {
 		if err := o.Complete(); err != nil {
 			t.Fatal(err)
 		}
-		if o.Cluster.Cluster.Find(target) != o.ReplacedBy.Host() {
-			t.Errorf("%s: %+v", target, o.ReplacedBy)
+		if o.Cluster.Cluster.Find(target).Conn.ID() != o.Replacement {
+			t.Errorf("%s: %+v", target, o.Replacement)
 		}
-		if reason, err := o.ReplacedBy.Entries.Add("Add it").Skip(t.Context()); err != nil || reason != "" != inFile {
+		if reason, err := o.entries.Add("Add it").Skip(t.Context()); err != nil || reason != "" != inFile {
 			t.Errorf("%s: %q, %v", target, reason, err)
 		}
 	}

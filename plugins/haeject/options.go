@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -14,28 +14,29 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // Options are the command's argument and flags.
 type Options struct {
 	operation.Options
-	removalOptions
-	SkipSnapshot bool
-	ReplaceWith  string // [USER@]HOST[:PORT]; empty for none
+	plan.EjectOptions // Complete sets Replacement and SkipDrain
 
-	workers []*config.HostEntry // in the cluster file; the command only connects to them if NODE isn't a controller
-	now     func() time.Time
+	Name        string // the host's name, address or etcd member ID
+	Snapshot    string // path on this machine
+	ReplaceWith string // [USER@]HOST[:PORT]; empty for none
+
+	drain       operation.DrainFlags
+	replacement *config.HostEntry   // nil for none
+	entries     operation.Entries   // has the replacement, unless it's in the cluster file
+	workers     []*config.HostEntry // in the cluster file; the command only connects to them if NODE isn't a controller
+	now         func() time.Time
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{
-		Options:        operation.NewOptions(streams),
-		removalOptions: removalOptions{DrainFlags: operation.NewDrainFlags()},
-		now:            time.Now,
-	}
+	return &Options{Options: operation.NewOptions(streams), drain: operation.NewDrainFlags(), now: time.Now}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -54,7 +55,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&o.Snapshot, "snapshot", "",
 		"file for the etcd snapshot (default: etcd-CLUSTER-TIME.db)")
 	flags.BoolVar(&o.SkipSnapshot, "skip-snapshot", false, "don't take an etcd snapshot")
-	o.AddDrainFlags(flags)
+	o.drain.AddDrainFlags(flags)
 }
 
 // Complete reads the cluster file, adds an entry for the replacement, and chooses a name for the snapshot.
@@ -70,10 +71,10 @@ func (o *Options) Complete() error {
 		if !growth.Wanted[0].IsController() {
 			return fmt.Errorf("%s is a worker in %s: remove that entry first, or use another host", o.ReplaceWith, o.File)
 		}
-		o.ReplacedBy = &Replacement{Growth: growth, Entries: entries}
+		o.replacement, o.entries, o.Replacement = growth.Wanted[0], entries, growth.Wanted[0].Conn.ID()
 	}
-	o.UseDrainOptions(&o.DrainFlags)
-	o.removalOptions.EditFile = o.Options.EditFile
+	o.UseDrainOptions(&o.drain)
+	o.SkipDrain = o.drain.SkipDrain
 	o.NotAwaited = o.mayBeBroken
 	o.workers = o.Cluster.Cluster.Workers()
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
@@ -83,9 +84,19 @@ func (o *Options) Complete() error {
 	return nil
 }
 
+// mayBeBroken reports whether a controller looks like the one to remove, or like one that AllowUnhealthy tolerates.
+// If a replacement joins first, the one to remove has to work until then.
+func (o *Options) mayBeBroken(c health.Controller) bool {
+	isNamed := slices.Contains([]string{c.Name, c.Node, c.Target, c.Address.String()}, strings.ToLower(o.Name))
+	if c.MemberID == 0 {
+		return isNamed || o.AllowUnhealthy
+	}
+	return isNamed && o.replacement == nil
+}
+
 // Validate checks the argument and flags.
 func (o *Options) Validate() error {
-	err := errors.Join(o.Options.Validate(), o.DrainFlags.Validate())
+	err := errors.Join(o.Options.Validate(), o.drain.Validate())
 	if o.Name == "" {
 		err = errors.Join(err, errors.New("NODE is empty"))
 	}
@@ -105,42 +116,32 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	// Until a restore has finished, the objects of a copy lead to the hosts of its original.
-	restore := health.Obstacles(op.Snapshot, "ha-eject").With(health.RestoreUnfinished)
-	if err := op.Preflight(ctx, restore.Errors()); err != nil {
+	return o.eject(ctx, op)
+}
+
+func (o *Options) eject(ctx context.Context, op *operation.Operation) error {
+	target, err := o.findTarget(ctx, op)
+	if errors.Is(err, plan.ErrNoController) && o.replacement == nil {
+		return o.finishRemoved(ctx, op, err)
+	}
+	if err != nil {
 		return err
 	}
-	find := check
-	if o.ReplacedBy != nil {
-		find = checkReplacement
+	if node, found := target.NodeIn(op.Snapshot.Objects.Nodes); found {
+		op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, node.Name)
 	}
-	l, err := find(ctx, op, o.removalOptions)
-	if errors.Is(err, errUnknown) {
-		if err = o.removeWorker(ctx, op, err); errors.Is(err, errUnknown) && o.ReplacedBy == nil {
-			return o.finishRemoved(ctx, op, err)
-		}
-		return err
-	}
-	if err != nil { // a finding says better why etcd doesn't work
-		return cmp.Or(op.Admit(ctx), err)
-	}
-	others := slices.DeleteFunc(health.InMaintenance(op.Snapshot), func(f health.Finding) bool {
-		return o.AllowUnhealthy || slices.Contains(f.Hosts, l.member.Argument())
-	})
-	if err := op.Preflight(ctx, others.Errors()); err != nil {
-		return err
-	}
-	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
-		return l.confirm(ctx, op.ControlPlane, confirmer)
-	}
-	if l.node != nil {
-		op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, l.node.Name)
-	}
-	list := steps(op, l)
-	if o.ReplacedBy != nil {
-		list = l.withJoin(op, list)
-	}
-	return op.Run(ctx, list, confirm, func(out io.Writer, result step.Result) { l.summary(out, op, result) })
+	d := o.dialog(op, target)
+	return d.executor.Run(ctx, execute.Command{Goal: d.Eject, Confirm: d.confirm, Summary: d.summary})
+}
+
+func (o *Options) dialog(op *operation.Operation, target plan.Target) dialog {
+	inputs := execute.Inputs{Entries: o.entries}
+	inputs.Removal = execute.RemovalInputs{Snapshot: o.Snapshot, Drain: o.drain.Drain}
+	return dialog{Eject: o.goal(target), op: op, executor: execute.New(op, inputs)}
+}
+
+func (o *Options) goal(target plan.Target) plan.Eject {
+	return plan.Eject{Target: target, EjectOptions: o.EjectOptions}
 }
 
 // finishRemoved succeeds if an earlier run has removed the host. That run may have been killed before it released its

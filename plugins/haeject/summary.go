@@ -7,152 +7,168 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
+// dialog has the question and the summary of a run.
+type dialog struct {
+	plan.Eject
+	op       *operation.Operation
+	executor *execute.Executor
+}
+
 // confirm prints what the command changes and the resulting strength of the control plane, and asks for confirmation.
-func (l *removal) confirm(ctx context.Context, cp *controlplane.ControlPlane, confirmer *cli.Confirmer) error {
-	lines, question := l.consequences(cp), "Remove "+l.name()+"?"
-	if l.ReplacedBy != nil {
-		lines, question = l.exchange(cp), fmt.Sprintf("Replace %s with %s?", l.name(), l.replacement(cp).Name())
+func (d dialog) confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
+	question := "Remove " + d.Target.Name + "?"
+	if m := d.replacement(); m != nil {
+		question = fmt.Sprintf("Replace %s with %s?", d.Target.Name, m.Name())
 	}
-	return cp.Report.Prompt(func() error {
-		for _, line := range lines {
-			fmt.Fprintln(confirmer.Out, line)
-		}
-		fmt.Fprintf(confirmer.Out, "Afterwards, the control plane has %s.\n",
-			operation.DescribeStrength(remainingVoters(cp)+l.pendingJoins(), l.down))
+	return d.op.Settings.Report.Prompt(func() error {
+		d.describe(confirmer.Out, p)
 		return confirmer.Confirm(ctx, question, "rerun with --yes")
 	})
 }
 
-// remainingVoters returns the number of voters without the one to remove.
-func remainingVoters(cp *controlplane.ControlPlane) int {
-	members, _ := cp.MemberServers()
-	return len(members)
-}
+// replacement returns the new controller, or nil.
+func (d dialog) replacement() *controlplane.Controller { return d.op.ControlPlane.Find(d.Replacement) }
 
-// consequences describes what the removal changes, for the confirmation prompt.
-func (l *removal) consequences(cp *controlplane.ControlPlane) []string {
-	who := l.name()
-	if len(l.addresses) > 0 {
-		who += " (" + l.addresses[0].String() + ")"
-	}
-	lines := []string{"Remove " + who + " from the control plane at " + cp.File.LoadBalancer.Address + ":"}
-	if cp.File.LoadBalancer.None {
-		clients := "kubeconfigs"
-		if !cp.Seed.Config.NodeLocalLB() {
-			clients = "kubeconfigs and workers"
+func (d dialog) describe(out io.Writer, p plan.Plan) {
+	cp := d.op.ControlPlane
+	d.printIntention(out, p)
+	execute.PrintConsequences(out, p)
+	if _, resets := plan.Find[plan.ResetTarget](p); resets {
+		m := d.executor.TargetHost(d.Target)
+		deleted := append([]string{m.Entry.DataDirOrDefault()}, m.CNIDirs()...)
+		if n := len(d.executor.RemovalOutcome().Backups); n > 0 {
+			deleted = append(deleted, cli.Count(n, "backup")+" in "+k0s.BackupDir)
 		}
-		lines = append(lines, "  "+clients+" that connect to it: stop working, because there's no load balancer")
+		fmt.Fprintf(out, "On %s, the command deletes %s.\n", m.Conn.Name(), health.List(deleted))
 	}
-	if l.member.ID != 0 {
-		lines = append(lines, fmt.Sprintf("  etcd: remove %s", l.member))
+	if !p[0].Removal.Reachable() && !d.Target.Gone() {
+		fmt.Fprintln(out, "The host is unreachable, so k0s stays on it.")
 	}
-	lines = append(lines, l.effects(l.node, l.skipDrain(), l.hosts())...)
-	if len(l.backups) > 0 && !l.KeepData {
-		lines = append(lines, fmt.Sprintf("  %s: delete its %s in %s", l.host.Conn.Name(),
-			cli.Count(len(l.backups), "backup"), k0s.BackupDir))
+	if d.Target.Worker {
+		return
 	}
-	if _, err := os.Stat(l.Snapshot); l.Snapshot != "" && err == nil {
-		lines = append(lines, "  "+l.Snapshot+": overwrite with a new etcd snapshot")
+	path := d.executor.Removal.Snapshot
+	if _, takes := plan.Find[plan.TakeSnapshot](p); takes && exists(path) {
+		fmt.Fprintf(out, "%s will be overwritten with a new etcd snapshot.\n", path)
 	}
-	return lines
+	if cp.File.LoadBalancer.None {
+		clients := "Kubeconfigs"
+		if !cp.Seed.Config.NodeLocalLB() {
+			clients = "Kubeconfigs and workers"
+		}
+		fmt.Fprintf(out, "%s that connect to %s will stop working, because there's no load balancer.\n", clients,
+			d.Target.Name)
+	}
+	voters := etcd.Voters(plan.After(d.executor.State(), p.Actions()...).Etcd.Members)
+	fmt.Fprintf(out, "Afterwards, the control plane has %s.\n", operation.DescribeStrength(voters, p[0].Removal.MayBeDown))
 }
 
-// exchange describes what the replacement changes, in the order of the steps, for the confirmation prompt.
-func (l *removal) exchange(cp *controlplane.ControlPlane) []string {
-	m := l.replacement(cp)
-	who := fmt.Sprintf("%s (%s)", m.Name(), m.Address)
-	joins := "Add " + who + " to the control plane at " + cp.File.LoadBalancer.Address + "."
-	if l.pendingJoins() == 0 {
-		joins = who + " has already joined the control plane at " + cp.File.LoadBalancer.Address + "."
-	}
-	if l.gone() {
-		return []string{joins, l.name() + " is already removed."}
-	}
-	leaves := l.consequences(cp)
-	if l.first && l.pendingJoins() > 0 {
-		return append(leaves, joins)
-	}
-	return append([]string{joins}, leaves...)
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
-// summary prints the outcome: which controller was removed or replaced, how many remain, what's left on the host, and
-// what to do next.
-func (l *removal) summary(out io.Writer, op *operation.Operation, result step.Result) {
+// printIntention says which hosts leave and join, in the order of the plan.
+func (d dialog) printIntention(out io.Writer, p plan.Plan) {
+	t, place := d.Target, "the control plane at "+d.op.LoadBalancer.Config.Address
+	var lines []string
+	switch {
+	case t.Worker:
+		lines = []string{"Remove the worker " + t.Name + "."}
+	case t.Gone():
+		lines = []string{t.Name + " is already removed."}
+	case len(t.Addresses) > 0:
+		lines = []string{fmt.Sprintf("Remove %s (%s) from %s.", t.Name, t.Addresses[0], place)}
+	default:
+		lines = []string{fmt.Sprintf("Remove %s from %s.", t.Name, place)}
+	}
+	if m := d.replacement(); m != nil {
+		_, joins := plan.Find[plan.JoinControllers](p)
+		_, joinsFirst := plan.Find[plan.JoinControllers](p[:1])
+		line := fmt.Sprintf("%s (%s) has already joined %s.", m.Name(), m.Address, place)
+		if joins {
+			line = fmt.Sprintf("Add %s (%s) to %s.", m.Name(), m.Address, place)
+		}
+		if lines = append(lines, line); joinsFirst || !joins {
+			slices.Reverse(lines)
+		}
+	}
+	for _, line := range lines {
+		fmt.Fprintln(out, line)
+	}
+}
+
+// summary prints the outcome: which host was removed or replaced, how many controllers remain, what's left on the host,
+// and what to do next.
+func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
+	op, t := d.op, d.Target
 	fmt.Fprintf(out, "%s.\n", result)
-	if m := l.replacement(op.ControlPlane); m != nil {
-		fmt.Fprintf(out, "Replaced %s with %s.\n", l.name(), m.Name())
+	if m := d.replacement(); m != nil {
+		fmt.Fprintf(out, "Replaced %s with %s.\n", t.Name, m.Name())
 	} else {
-		fmt.Fprintf(out, "Removed %s.\n", l.name())
+		fmt.Fprintf(out, "Removed %s.\n", t.Name)
 	}
-	fmt.Fprintln(out, op.Outcome(remainingVoters(op.ControlPlane), l.down...))
-	if command := l.redirectKubeconfig(op); command != "" {
-		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", l.name(), command)
+	if t.Worker {
+		d.printLeftovers(out)
+		return
 	}
-	if l.saved {
+	last := d.executor.RemovalOutcome().Last
+	voters, _ := op.ControlPlane.MemberServers()
+	fmt.Fprintln(out, op.Outcome(len(voters), last.MayBeDown...))
+	if command := d.redirectKubeconfig(); command != "" {
+		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", t.Name, command)
+	}
+	if d.executor.RemovalOutcome().SnapshotSaved {
 		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n",
-			l.Snapshot)
+			d.executor.Removal.Snapshot)
 	}
-	if !l.gone() {
-		l.printLeftovers(out, l.entry, l.hosts())
-	}
+	d.printLeftovers(out)
 	fmt.Fprintf(out, "To check the remaining members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
+}
+
+// entry returns the settings of the target's host, or nil if none is known.
+func (d dialog) entry() *config.HostEntry {
+	if m := d.executor.TargetHost(d.Target); m != nil {
+		return m.Entry
+	}
+	return nil
 }
 
 // redirectKubeconfig returns the command that makes the user's kubeconfig use a remaining controller. It's empty if
 // that isn't necessary.
-func (l *removal) redirectKubeconfig(op *operation.Operation) string {
-	lb := op.LoadBalancer.Config
-	if !lb.None || op.Options.KubeFlags == nil {
+func (d dialog) redirectKubeconfig() string {
+	lb, flags := d.op.LoadBalancer.Config, d.op.Options.KubeFlags
+	if !lb.None || flags == nil {
 		return ""
 	}
-	return op.Options.KubeFlags.Redirect(op.ControlPlane.CA(), func(host string) bool {
-		return l.entry != nil && config.SameAddress(l.entry.Conn.Address(), host) ||
-			slices.ContainsFunc(l.addresses, func(address netip.Addr) bool { return config.SameAddress(address.String(), host) })
+	return flags.Redirect(d.op.ControlPlane.CA(), func(host string) bool {
+		return d.Target.Listed && config.SameAddress(d.entry().Conn.Address(), host) ||
+			slices.ContainsFunc(d.Target.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), host) })
 	}, lb.APIServer())
 }
 
-// effects describes what happens to the Node and the host. skipDrain is the reason why the Node isn't drained, or
-// empty.
-func (l removalOptions) effects(node *kube.Node, skipDrain string, hosts []*machine.Machine) []string {
-	var lines []string
-	switch {
-	case skipDrain == "":
-		lines = append(lines, "  Node "+node.Name+": drain and delete")
-	case node != nil:
-		lines = append(lines, "  Node "+node.Name+": delete without draining ("+skipDrain+")")
-	}
-	switch {
-	case len(hosts) == 0:
-		lines = append(lines, "  host: unreachable, so k0s stays on it")
-	case l.KeepData:
-		lines = append(lines, "  "+hosts[0].Conn.Name()+": stop and disable k0s, but keep its data")
-	default:
-		folders := append([]string{hosts[0].Entry.DataDirOrDefault()}, hosts[0].CNIDirs()...)
-		lines = append(lines, fmt.Sprintf("  %s: stop k0s and delete all its data (%s)", hosts[0].Conn.Name(),
-			strings.Join(folders, ", ")))
-	}
-	return lines
-}
-
 // printLeftovers says how to clean a host that wasn't reset.
-func (l removalOptions) printLeftovers(out io.Writer, entry *config.HostEntry, hosts []*machine.Machine) {
-	switch {
-	case len(hosts) == 0:
+func (d dialog) printLeftovers(out io.Writer) {
+	switch entry := d.entry(); {
+	case d.Target.Gone():
+	case !d.executor.RemovalOutcome().Last.Reachable():
 		fmt.Fprintf(out, "Its host is unreachable. If it comes back, clean it with: %s\n", machine.CleanCommand(entry))
-	case l.KeepData:
+	case d.KeepData:
 		fmt.Fprintf(out, "k0s's data is still on %s. Before the host joins a cluster again, clean it with: %s\n",
-			hosts[0].Conn.Name(), machine.CleanCommand(hosts[0].Entry))
+			entry.Conn, machine.CleanCommand(entry))
 	}
 }

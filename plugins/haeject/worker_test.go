@@ -8,10 +8,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -49,30 +49,26 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 		}, false, "w1", first},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, entries := &workers{ca: machinetest.NewAuthority(t)}, []*config.HostEntry(nil)
+			w := &workers{ca: machinetest.NewAuthority(t)}
 			const entry = "    - {role: worker, ssh: {address: " + second + "}}\n"
 			file := strings.Replace(machinetest.ClusterFile, "  k0s:", entry+"  k0s:", 1)
 			w.world = newWorldOf(t, file, func(inner *world) {
 				for _, h := range inner.File.Cluster.Controllers() {
 					inner.Hosts[h.Address()].Files["/var/lib/k0s/pki/ca.crt"] = w.ca.PEM
 				}
-				if !c.unlisted {
-					entries = inner.File.Cluster.Workers()
-				}
 			})
+			if c.unlisted {
+				w.world.workers = nil
+			}
 			w.w1, w.w2 = w.join(first), w.join(second)
 			c.attack(w)
 			w.register()
-			found, err := findWorker(t.Context(), w.op, removalOptions{Name: c.argument}, entries)
-			if err != nil || found == nil {
-				t.Fatalf("got %v, %v", found, err)
-			}
-			node, host := "", ""
-			if found.node != nil {
-				node = found.node.Name
-			}
-			for _, m := range found.hosts() {
-				host = m.Entry.Address()
+			w.op.Refresh(t.Context())
+			r := w.start(c.argument)
+			deletion, _ := plan.Find[plan.DeleteTargetNode](r.plan)
+			node, host := deletion.Node, ""
+			if _, resets := plan.Find[plan.ResetTarget](r.plan); resets {
+				host = r.entry().Address()
 			}
 			if node != c.node || host != c.host {
 				t.Errorf("it removes the Node %q and resets %q, want %q and %q", node, host, c.node, c.host)
@@ -114,13 +110,10 @@ func TestWorkerOfAnotherClusterIsNotReset(t *testing.T) {
 		},
 		"kubeadm": func(f *host.Facts) { f.ListeningTCP[10250] = "kubelet" },
 	} {
-		w := newWorldOf(t, machinetest.ClusterFile, func(*world) {})
-		entries := machinetest.New(t, machinetest.ClusterFile).File.Cluster.Workers()
-		change(&w.Hosts[entries[0].Address()].State)
-		found, err := findWorker(t.Context(), w.op, removalOptions{Name: entries[0].Address()}, entries)
-		if err != nil || found == nil {
-			t.Fatalf("%s: got %v, %v", name, found, err)
-		}
-		machinetest.ExpectProblems(t, found.check(t.Context(), w.op.ControlPlane), "another cluster")
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			change(&w.Hosts["10.10.20.2"].State)
+			w.start("10.10.20.2").expectRefusal("another cluster")
+		})
 	}
 }

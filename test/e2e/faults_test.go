@@ -180,7 +180,7 @@ func (s *site) at(moment string, do func(context.Context) error) func(string) bo
 }
 
 const (
-	stopping = "remove-member: stopping k0s"
+	stopping = "stop-controller: stopping k0s"
 	draining = "drain-load-balancer"
 )
 

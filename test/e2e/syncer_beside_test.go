@@ -52,7 +52,7 @@ func TestSyncerBesidePlugins(t *testing.T) {
 	running = s.refusesTwo(running, leaver, joiner)
 
 	// An interrupted ha-eject leaves an annotation, so that the syncer doesn't enable the controller again.
-	s.killedAt("remove-member", haEject, leaver, "--yes", "--skip-snapshot")
+	s.killedAt("stop-controller", haEject, leaver, "--yes", "--skip-snapshot")
 	leases := s.api().Client.CoordinationV1().Leases(metav1.NamespaceSystem)
 	s.must(leases.Delete(t.Context(), kube.OperationLease, metav1.DeleteOptions{})) // it would expire within a minute
 	s.awaitState(leaver, "MAINT")

@@ -125,22 +125,6 @@ func (cp *ControlPlane) SetMembers(members []etcd.Member) error {
 	return errors.Join(errs...)
 }
 
-// checkUnlisted returns why members that steps don't work on don't serve clients. They keep receiving traffic, and
-// count toward etcd's quorum.
-func (cp *ControlPlane) checkUnlisted(s *health.Snapshot, members []etcd.Member) []error {
-	var problems []error
-	for _, server := range cp.Unlisted {
-		member, _ := etcd.ByAddress(members, server.Address)
-		causes := health.NotServing(s, member)
-		if c, _ := s.ControllerOf(member); len(causes) == 0 && !c.Listed {
-			cp.Report.Warn(fmt.Sprintf("controller %s (%s) isn't in the cluster file: it keeps receiving traffic, but "+
-				"this command doesn't manage it", server.Name, server.Address))
-		}
-		problems = append(problems, causes...)
-	}
-	return problems
-}
-
 // APIServerAt returns the address and port of a controller's API server.
 func (cp *ControlPlane) APIServerAt(address netip.Addr) string {
 	return netip.AddrPortFrom(address, uint16(cp.File.LoadBalancer.Ports.KubeAPI)).String()

@@ -240,15 +240,6 @@ func (m *Controller) Runs(member etcd.Member) bool {
 // MemberID returns the ID of the etcd member on the host. It's 0 if neither its etcd nor its files say that.
 func (m *Controller) MemberID() uint64 { return m.member }
 
-// Removed reports whether the host still has etcd data, although every member runs on another host.
-func (m *Controller) Removed(s etcd.State) bool {
-	complete := s.HasQuorum() && !slices.ContainsFunc(s.Members, func(member etcd.Member) bool {
-		_, responds := s.Views[member.ID]
-		return !responds || m.Runs(member)
-	})
-	return m.EtcdData && complete
-}
-
 // MembersWithout returns the etcd members that none of the controllers runs.
 func MembersWithout(members []etcd.Member, controllers []*Controller) []etcd.Member {
 	return machine.Filter(members, func(member etcd.Member) bool {

@@ -151,9 +151,14 @@ func (cp *ControlPlane) AskStatus() {
 	}
 }
 
-// ChooseSeed chooses the seed by the latest snapshot.
+// ChooseSeed chooses the seed by the latest snapshot. Among equals, it keeps the present one, so that the Lease's
+// client doesn't move to a controller that's about to leave.
 func (cp *ControlPlane) ChooseSeed() {
-	if controllers := cp.Controllers(); len(controllers) > 0 {
+	controllers := cp.Controllers()
+	if slices.Contains(controllers, cp.Seed) {
+		controllers = slices.Insert(controllers, 0, cp.Seed)
+	}
+	if len(controllers) > 0 {
 		cp.SetSeed(chooseSeed(controllers))
 	}
 }

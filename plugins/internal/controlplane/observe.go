@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -273,7 +275,9 @@ func (cp *ControlPlane) Complete(s *health.Snapshot) {
 	stalePeers := cp.withOldPeers()
 	for i := range s.Controllers {
 		c := &s.Controllers[i]
-		if m := cp.Find(c.ID); c.Listed && m.Inspected {
+		m := cp.Find(c.ID)
+		m.addNames(c)
+		if c.Listed && m.Inspected {
 			c.Running, c.Bypasses, c.StalePeers = m.Running(), cp.bypasses(m), slices.Contains(stalePeers, m)
 			if c.Running {
 				c.RunningVersion = m.Status().Version
@@ -281,4 +285,14 @@ func (cp *ControlPlane) Complete(s *health.Snapshot) {
 		}
 	}
 	s.Endpoint.Unicast = cp.File.LoadBalancer.CPLB && cp.sharedConfig().Unicast()
+}
+
+// addNames adds the other names and the address by which users can refer to the controller.
+func (m *Controller) addNames(c *health.Controller) {
+	address, _ := netip.ParseAddr(m.Entry.Address()) // a name becomes an invalid address
+	c.FileAddress, c.Aliases = address.Unmap(), []string{m.Entry.NodeName(), m.Entry.Conn.String()}
+	if m.Inspected {
+		service := config.HostEntry{InstallFlags: m.Facts.K0sArgs}
+		c.NodeOverride, c.Aliases = service.NodeName(), append(c.Aliases, m.Facts.Hostname, m.KubeletName())
+	}
 }

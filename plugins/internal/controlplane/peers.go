@@ -63,19 +63,6 @@ func (cp *ControlPlane) checkCPLB() []error {
 	return problems
 }
 
-// checkPeers returns an error for each member whose unicast peers can't be updated, if other controllers join.
-func (cp *ControlPlane) checkPeers() []error {
-	if !cp.File.LoadBalancer.CPLB || !cp.Seed.Config.Unicast() {
-		return nil
-	}
-	var problems []error
-	for _, s := range cp.Unlisted {
-		problems = append(problems, fmt.Errorf("%s (%s): its %s has to list the new controllers as unicast peers: "+
-			"restore SSH access, and add the host to the cluster file", s.Name, s.Address, k0s.ConfigPath))
-	}
-	return problems
-}
-
 // UpdatePeers updates the unicast peers in the k0s.yaml of every controller, and turns on k0s's own load balancing on
 // controllers that have just joined. It restarts k0s on one controller after the other.
 func UpdatePeers(title string, cp *ControlPlane) step.Step {

@@ -2,14 +2,12 @@ package controlplane
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -97,13 +95,6 @@ func TestPreviousPeersAreNoReasonToLoseTheQuorum(t *testing.T) {
 			t.Errorf("%s was restarted", address)
 		}
 	}
-}
-
-// A member that isn't updated would take the virtual address from the new controller, or lose it.
-func TestJoinNeedsAllPeers(t *testing.T) {
-	_, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2, 10.10.9.2"})
-	cp.Unlisted = []haproxy.BackendServer{{Name: "cp9", Address: netip.MustParseAddr("10.10.9.2"), Active: true}}
-	machinetest.ExpectProblems(t, cp.checkPeers(), "cp9 (10.10.9.2): its /etc/k0s/k0s.yaml has to list the new controllers")
 }
 
 func TestRunningClusterNeedsTheSameLoadBalancing(t *testing.T) {

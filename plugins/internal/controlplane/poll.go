@@ -36,7 +36,7 @@ func (cp *ControlPlane) explainSilence(s etcd.State) {
 	}
 }
 
-// ReadyMembers returns the members that TolerateReady tolerates.
+// ReadyMembers returns the members whose hosts are unreachable, but tolerated, because their API servers respond.
 func (cp *ControlPlane) ReadyMembers(members []etcd.Member) []etcd.Member {
 	return machine.Filter(members, func(member etcd.Member) bool {
 		return slices.ContainsFunc(cp.Unreachable(), func(m *Controller) bool {
@@ -107,18 +107,17 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	return slices.ContainsFunc(hosts, isInspected)
 }
 
-// InspectUnlisted inspects a controller that isn't in the file, unless Observe has done that. The caller has to verify
-// who it is.
-func (cp *ControlPlane) InspectUnlisted(ctx context.Context, address netip.Addr) *Controller {
+// InspectUnlisted inspects a controller that isn't in the file, unless Observe has done that. Later snapshots have
+// the host, but the caller has to verify who it is.
+func (cp *ControlPlane) InspectUnlisted(ctx context.Context, address netip.Addr) {
 	for _, m := range cp.unlistedHosts {
 		if m.Entry.Conn.Address() == address.String() {
-			return m
+			return
 		}
 	}
 	m := cp.unlisted(address)
 	cp.inspectUnlisted(ctx, m)
 	cp.unlistedHosts = append(cp.unlistedHosts, m)
-	return m
 }
 
 // unlisted returns a controller that isn't in the file.

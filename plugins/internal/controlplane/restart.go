@@ -212,3 +212,11 @@ func (m *Controller) checkComponents(ctx context.Context) error {
 	}
 	return nil
 }
+
+// isExempt reports whether a member doesn't have to respond, because it isn't in the file or is still joining.
+func (cp *ControlPlane) isExempt(member etcd.Member) bool {
+	if m := cp.controllerAt(member); m != nil {
+		return !m.Voter
+	}
+	return !member.Idle()
+}

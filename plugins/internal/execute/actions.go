@@ -31,6 +31,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 	switch a := action.(type) {
 	case plan.Configure:
 		return e.configure(a)
+	case plan.RemovalAction:
+		return e.removalStep(a)
 
 	// Setting up hosts.
 	case plan.PrepareHosts:

@@ -78,6 +78,9 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.checkBalancersCanBeSetUp(ctx, stage)
 	case plan.BalancersWork:
 		return e.checkBalancersWork(ctx, stage)
+	case plan.ControllerCanBeReset, plan.WorkerCanBeReset, plan.TargetIsDown, plan.NodeCanBeDrained,
+		plan.BalancersCanDrain, plan.SnapshotCanBeSaved, plan.EntryCanBeRemoved:
+		return e.checkRemoval(ctx, c, stage)
 	case plan.KubeconfigIsOurs:
 		return e.Kubeconfig.check(cp)
 	case plan.SyncerIsAvailable:
@@ -149,7 +152,7 @@ func (e *Executor) checkBalancersWork(ctx context.Context, stage plan.Stage) []e
 	lb.TolerateFailed(ctx)
 	problems := lb.CheckConfigured()
 	if len(problems) == 0 && stage.Scope.Members != nil {
-		problems = lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.MemberServers))
+		problems = lb.Check(ctx, cp.Addresses(), op.IfComplete(e.withReplaced(cp.MemberServers, stage)))
 	}
 	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, op.Hosts(), true))
 }

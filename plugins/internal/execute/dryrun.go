@@ -14,7 +14,7 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 	for i, stage := range p {
 		for _, a := range stage.Actions {
 			_, needsAPI := a.(plan.Configure)
-			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || onlyReadsFile(a) {
+			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || onlyReadsFile(a) || knownInAdvance(p, a) {
 				steps = append(steps, e.steps([]plan.Action{a})...)
 			} else {
 				steps = append(steps, step.Step{Title: a.Describe().Title})

@@ -28,6 +28,7 @@ type Inputs struct {
 	Entries     operation.Entries // for plan.FileEntries
 	Backup      *backup.File      // for a restore
 	KeepVersion bool              // a restore doesn't install the backup's k0s version
+	Removal     RemovalInputs
 }
 
 // Executor implements loop.Cluster.
@@ -38,6 +39,8 @@ type Executor struct {
 	found findings
 	locks locks
 	done  progress
+
+	removed RemovalOutcome
 }
 
 // findings are what checks have found out for the actions, such as where a host gets k0s from.
@@ -176,7 +179,6 @@ func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	return e.state, ctx.Err()
 }
 
-
 // checksPredictions reports whether the command compares each stage's predicted state with the observed one. The
 // end-to-end tests turn that on, because the simulator is only as good as the effects of the actions.
 func checksPredictions() bool { return os.Getenv("KUBECTL_HA_CHECK_PREDICTIONS") != "" }
@@ -227,6 +229,9 @@ func (e *Executor) use(scope plan.Scope) error {
 	}
 	for _, m := range e.machines(scope.Ignored) {
 		m.Part = machine.Ignored
+	}
+	for _, m := range e.Controllers(scope.Leaving) {
+		m.Part = machine.Leaving
 	}
 	if seed := cp.Find(scope.Seed.ID); seed != nil {
 		cp.SetSeed(seed)

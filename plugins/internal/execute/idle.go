@@ -19,6 +19,9 @@ func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step
 	if len(p) > 1 || stage.Scope.WithoutAPI || len(op.ControlPlane.Unlisted) > 0 || !stage.ChangesNothing(e.state) {
 		return nil, false
 	}
+	if stage.Removal != nil { // the checks below would expect the removed host to work
+		return nil, false
+	}
 	skipped = e.steps(stage.Actions)
 	questions := []func() error{func() error { return op.CheckUnlocked(ctx) }}
 	checks := op.Health()

@@ -123,7 +123,8 @@ func (k external) Drain(title string, t Target) step.Step {
 		},
 		Detail: func(context.Context) ([]string, error) { return k.detail("drain", t.Servers), nil },
 		Run: func(ctx context.Context) error {
-			if problems := k.CheckRemoval(ctx); len(problems) > 0 {
+			remaining, _ := cp.MemberServers()
+			if problems := k.CheckRemoval(ctx, t, remaining); len(problems) > 0 {
 				return cli.Refuse("refused to drain %s:\n%w", t.Name, problems[0])
 			}
 			began = true

@@ -62,13 +62,12 @@ func opens(ctx context.Context, from machine.Conn, lb *config.LoadBalancer, port
 }
 
 // CheckRemoval returns an error unless the load balancer forwards every port to one of the remaining controllers.
-func (k external) CheckRemoval(ctx context.Context) []error {
+func (k external) CheckRemoval(ctx context.Context, _ Target, remaining []haproxy.BackendServer) []error {
 	cp, lb := k.cp, k.lb
 	if problems := checkForgotten(ctx, cp); len(problems) > 0 {
 		return problems
 	}
-	servers, _ := cp.MemberServers()
-	if unforwarded := probe(ctx, cp, servers).Unforwarded(); len(unforwarded) > 0 {
+	if unforwarded := probe(ctx, cp, remaining).Unforwarded(); len(unforwarded) > 0 {
 		return []error{fmt.Errorf("the load balancer %s doesn't forward %s to any of the other controllers: "+
 			"add them to it first", lb.Address, health.PortList(unforwarded))}
 	}

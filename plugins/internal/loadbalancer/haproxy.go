@@ -44,7 +44,8 @@ func (haProxy) RestartEffect() string { return "" }
 
 // CheckPorts and CheckRemoval leave it to LoadBalancer.Check and CheckRunning, which ask HAProxy itself.
 func (haProxy) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }
-func (haProxy) CheckRemoval(context.Context) []error                         { return nil }
+
+func (haProxy) CheckRemoval(context.Context, Target, []haproxy.BackendServer) []error { return nil }
 
 func (k haProxy) Observe(ctx context.Context, _ []haproxy.BackendServer) *health.Endpoint {
 	return &health.Endpoint{URL: k.lb.Config.APIServer(), VirtualAddress: k.lb.ObserveAddress(ctx)}

@@ -32,8 +32,8 @@ type Kind interface {
 	// CheckPorts returns the reasons why the command or new hosts can't use a load balancer that has no HAProxy hosts.
 	// If running is set, a controller has to respond on every port.
 	CheckPorts(ctx context.Context, hosts []*machine.Machine, running bool) []error
-	// CheckRemoval returns an error if clients would lose the API without the controllers that leave.
-	CheckRemoval(ctx context.Context) []error
+	// CheckRemoval returns an error if clients would lose the API if only the remaining servers were left.
+	CheckRemoval(ctx context.Context, t Target, remaining []haproxy.BackendServer) []error
 
 	// Observe finds out where connections to the cluster's address go. It doesn't set Balancers and Reach.
 	Observe(ctx context.Context, voters []haproxy.BackendServer) *health.Endpoint

@@ -253,21 +253,19 @@ func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
 
 // CheckRemoval returns an error if the address belongs to a running controller that leaves, and can't move to another
 // one.
-func (k onControllers) CheckRemoval(ctx context.Context) []error {
-	cp, lb := k.cp, k.lb
-	for _, m := range cp.Inspected() {
-		if m.Part != machine.Leaving {
-			continue
-		}
-		found, err := machine.Resolve(ctx, m.Conn, lb.Address)
-		if err != nil {
-			return []error{m.At(err)}
-		}
-		if len(found) > 0 && !slices.ContainsFunc(found, func(address netip.Addr) bool { return !isOwn(m, address) }) {
-			return []error{fmt.Errorf("the cluster's address %s (externalAddress) is %s's own, "+
-				"so workers and kubectl would lose the API: "+
-				"set up a load balancer first with `kubectl ha-init --lb HOST -f FILE`", lb.Address, m.Name())}
-		}
+func (k onControllers) CheckRemoval(ctx context.Context, t Target, _ []haproxy.BackendServer) []error {
+	lb, m := k.lb, leaving(k.cp, t)
+	if m == nil {
+		return nil
+	}
+	found, err := machine.Resolve(ctx, m.Conn, lb.Address)
+	if err != nil {
+		return []error{m.At(err)}
+	}
+	if len(found) > 0 && !slices.ContainsFunc(found, func(address netip.Addr) bool { return !isOwn(m, address) }) {
+		return []error{fmt.Errorf("the cluster's address %s (externalAddress) is %s's own, "+
+			"so workers and kubectl would lose the API: "+
+			"set up a load balancer first with `kubectl ha-init --lb HOST -f FILE`", lb.Address, m.Name())}
 	}
 	return nil
 }

@@ -132,9 +132,8 @@ func TestOwnerOfTheAddressStays(t *testing.T) {
 		_, cp := located(t, address, func(w *machinetest.World) {
 			w.Hosts[first].State.Addresses = append(w.Hosts[first].State.Addresses, netip.MustParseAddr(virtual))
 		})
-		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()))
-		cp.Controllers()[0].Part = machine.Leaving
-		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context()), want...)
+		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[1]), nil))
+		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[0]), nil), want...)
 	}
 }
 

@@ -53,7 +53,9 @@ func (k unmanaged) CheckPorts(ctx context.Context, _ []*machine.Machine, _ bool)
 	return checkForgotten(ctx, k.cp)
 }
 
-func (k unmanaged) CheckRemoval(ctx context.Context) []error { return checkForgotten(ctx, k.cp) }
+func (k unmanaged) CheckRemoval(ctx context.Context, _ Target, _ []haproxy.BackendServer) []error {
+	return checkForgotten(ctx, k.cp)
+}
 
 // checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load
 // balancer. Then the command would leave HAProxy as it is.
@@ -123,4 +125,5 @@ func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []erro
 }
 
 func (cplb) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }
-func (cplb) CheckRemoval(context.Context) []error                         { return nil }
+
+func (cplb) CheckRemoval(context.Context, Target, []haproxy.BackendServer) []error { return nil }

@@ -20,36 +20,6 @@ import (
 
 // In a large cluster, a worker is often down. That mustn't keep a command from working on all other hosts.
 
-// TolerateWorkers lets the run continue although known workers are unreachable, or their Nodes aren't ready. A new
-// worker has to be reachable, because its address may be wrong.
-func (op *Operation) TolerateWorkers() {
-	if !op.ControlPlane.Existed() {
-		return
-	}
-	op.WarnOfMaintenance()
-	nodes, unknown := op.Snapshot.Objects.Nodes, op.Snapshot.Objects.Unknown != nil
-	for _, m := range machine.Unreachable(op.Workers) {
-		if m.Part == machine.Ignored {
-			continue
-		}
-		// If the API is down, the worker may be new. The run starts the API first, and then finds out.
-		if hasNode(m, nodes) || unknown {
-			m.Part = machine.Tolerated
-			op.Settings.Report.Warn(fmt.Sprintf("%v: continuing without this worker", m.Problem))
-			continue
-		}
-		m.Problem = fmt.Errorf("%w: no Node has the address of this worker, so it seems to be new: "+
-			"bring it up, or remove it from the cluster file. If it's already in the cluster, set privateAddress to "+
-			"its Node's address",
-			m.Problem)
-	}
-	for _, m := range machine.Working(op.Workers) {
-		if !unknown && !m.New && !nodeOf(nodes, m).Ready {
-			m.Part = machine.Tolerated
-		}
-	}
-}
-
 // nodeOf returns the host's Node. If it doesn't exist, the result only has the name.
 func nodeOf(nodes []kube.Node, m *machine.Machine) kube.Node {
 	if n := m.Node(nodes); n != nil {

@@ -1,40 +1,37 @@
-package haeject
+package plan
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // fileHost returns a controller in the file. Without a name, it's unreachable.
-func fileHost(address, name string, others ...string) *controlplane.Controller {
-	m := &controlplane.Controller{Machine: &machine.Machine{Entry: &config.HostEntry{
-		Conn: config.Connection{SSH: &config.SSH{Address: address, User: "root", Port: 22}}, Role: config.RoleController,
-	}}}
-	if name != "" {
-		m.Inspected, m.Address, m.Facts = true, netip.MustParseAddr(address), &host.Facts{Hostname: name}
-		for _, a := range others {
-			m.Facts.Addresses = append(m.Facts.Addresses, netip.MustParseAddr(a))
-		}
+func fileHost(address, name string, others ...string) controller {
+	c := controller{Host: health.Host{ID: "root@" + address + ":22", Name: cmp.Or(name, address), Target: address}}
+	c.Listed, c.Address = true, netip.MustParseAddr(address)
+	if name == "" {
+		c.SSH = noRoute(address)
 	}
-	return m
+	for _, a := range others {
+		c.Addresses = append(c.Addresses, netip.MustParseAddr(a))
+	}
+	return c
 }
 
-// describe returns the sources as text.
-func describe(found []identity) string {
+// describeSources returns the sources as text.
+func describeSources(found []identity) string {
 	var texts []string
 	for _, i := range found {
 		switch {
 		case i.host != nil:
-			texts = append(texts, "host "+i.host.Entry.Conn.Address())
+			texts = append(texts, "host "+i.host.Target)
 		case i.voter != nil:
 			texts = append(texts, "member "+i.voter.String())
 		case i.etcdMember != "":
@@ -95,7 +92,7 @@ func TestIdentify(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			found, err := identify(c.argument, c.known)
-			if got := describe(found); got != c.want || c.says == "" && err != nil || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
+			if got := describeSources(found); got != c.want || c.says == "" && err != nil || c.says != "" && (err == nil || !strings.Contains(err.Error(), c.says)) {
 				t.Errorf("got %q, %v", got, err)
 			}
 		})
@@ -116,6 +113,36 @@ func TestK0sName(t *testing.T) {
 	} {
 		if got := k0sName(c.found, slices.Concat(c.found, c.others)); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// The host of a member that isn't in the cluster file has to show who it is.
+func TestFindTargetVerifiesUnlistedHosts(t *testing.T) {
+	removed := func(d draft) {
+		*d.Snapshot = *After(d.Snapshot, LeaveEtcd{Removal{Target: Target{Member: draftMember(3)}}})
+	}
+	for name, c := range map[string]struct {
+		change func(draft)
+		trusts bool
+	}{
+		"it's the member":       {func(draft) {}, true},
+		"its member is removed": {removed, true},
+		"it has no data yet":    {func(d draft) { d.crash(3); dropData(d.cp(3)) }, true},
+		"another member's data": {func(d draft) { d.crash(3); d.cp(3).Stored.Status.ID = 7 }, false},
+		"unreadable data":       {func(d draft) { removed(d); d.cp(3).Stored = nil }, false},
+		"another cluster":       {func(d draft) { d.cp(3).CA = "other" }, false},
+		"another host":          {func(d draft) { d.cp(3).Addresses = nil }, false},
+		"a worker with the CA":  {func(d draft) { d.crash(3); dropData(d.cp(3)); d.cp(3).Service = "absent" }, false},
+		"unreachable":           {func(d draft) { d.powerOff(3) }, false},
+	} {
+		d := healthyDraft(3, 0)
+		d.addObjects()
+		d.cp(3).Listed = false
+		c.change(d)
+		target, err := FindTarget(d.Snapshot, "cp3", d.cp(3).Address, "")
+		if err != nil || (target.HostID == "cp3") != c.trusts || (target.Doubt == "") != c.trusts || target.Listed {
+			t.Errorf("%s: got %+v, %v", name, target, err)
 		}
 	}
 }

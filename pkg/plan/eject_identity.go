@@ -1,4 +1,4 @@
-package haeject
+package plan
 
 import (
 	"cmp"
@@ -8,11 +8,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
 // identity is what one source knows about a host. Sources are the cluster file, etcd's member list and EtcdMember
@@ -25,7 +23,7 @@ type identity struct {
 
 	// The source itself, in one of these three fields. Nodes and ControlNodes aren't sources, because workers can write
 	// them.
-	host       *controlplane.Controller
+	host       *controller
 	voter      *etcd.Member // voter or learner in etcd's member list
 	etcdMember string       // name of the EtcdMember object
 	node       string       // name of the controller's Node, according to the EtcdMember; empty if it's unknown
@@ -34,6 +32,9 @@ type identity struct {
 func (i identity) is(argument string) bool {
 	return slices.ContainsFunc(i.names, func(name string) bool { return name != "" && strings.EqualFold(name, argument) })
 }
+
+// isReachable reports whether the source is a host whose state is known.
+func (i identity) isReachable() bool { return i.host != nil && i.host.SSH == nil }
 
 func (i identity) at(address netip.Addr) bool { return slices.Contains(i.addresses, address.Unmap()) }
 
@@ -63,8 +64,8 @@ func identify(argument string, known []identity) ([]identity, error) {
 	}
 	all := slices.Concat(found...)
 	if !oneHost(all) {
-		return nil, fmt.Errorf("%q names more than one controller (%s): give the address of the one that is meant, or its "+
-			"member's ID", argument, strings.Join(describeAll(all), ", "))
+		return nil, fmt.Errorf("%q %w (%s): give the address of the one that is meant, or its member's ID",
+			argument, ErrAmbiguous, strings.Join(describeAll(all), ", "))
 	}
 	// Sources with the same name belong to the host, too, unless that would make it two hosts. This finds objects whose
 	// host and member no longer exist.
@@ -117,7 +118,7 @@ func grouped(known []identity) [][]identity {
 // oneHost reports whether the sources can describe a single host, which has at most one etcd member and one entry in
 // the file.
 func oneHost(all []identity) bool {
-	members, hosts := map[uint64]bool{}, map[*controlplane.Controller]bool{}
+	members, hosts := map[uint64]bool{}, map[*controller]bool{}
 	for _, i := range all {
 		if i.voter != nil {
 			members[i.voter.ID] = true
@@ -148,8 +149,8 @@ func k0sName(found, known []identity) string {
 			return i.etcdMember
 		case i.voter != nil:
 			name = strings.ToLower(i.voter.Name)
-		case name == "" && i.host.Inspected:
-			name = i.host.Name()
+		case name == "" && i.isReachable():
+			name = i.host.Name
 		}
 	}
 	if slices.ContainsFunc(known, func(i identity) bool { return i.is(name) && !sharesWith(found, []identity{i}) }) {
@@ -167,9 +168,8 @@ func nodeName(found []identity, k0sName string) string {
 		}
 	}
 	for _, i := range found { // older versions of k0s don't write it into the EtcdMember
-		if i.host != nil && i.host.Inspected && i.host.Running() {
-			running := config.HostEntry{InstallFlags: i.host.Status().Args}
-			return cmp.Or(running.NodeName(), k0sName)
+		if i.isReachable() {
+			return cmp.Or(i.host.NodeOverride, k0sName)
 		}
 	}
 	return k0sName
@@ -195,7 +195,7 @@ func describeAll(all []identity) []string {
 		case i.voter != nil:
 			texts = append(texts, "etcd member "+i.voter.String())
 		case i.host != nil:
-			texts = append(texts, i.host.Entry.Conn.String())
+			texts = append(texts, i.host.ID)
 		}
 	}
 	slices.Sort(texts)
@@ -203,22 +203,13 @@ func describeAll(all []identity) []string {
 }
 
 // identityOf returns what the cluster file and the host itself know.
-func identityOf(m *controlplane.Controller) identity {
-	i := identity{host: m, member: m.MemberID()}
-	if address, err := netip.ParseAddr(m.Entry.Address()); err == nil {
-		i.addresses = append(i.addresses, address.Unmap())
-	}
-	i.names = []string{m.Entry.NodeName(), m.Entry.Conn.Address(), m.Entry.Conn.String()}
-	if address, err := netip.ParseAddr(m.Entry.Conn.Address()); err == nil {
+func identityOf(c controller) identity {
+	i := identity{host: &c, member: c.OwnID(), names: append([]string{c.Target, c.Name, c.Node}, c.Aliases...)}
+	i.addresses = filter([]netip.Addr{c.FileAddress, c.Address}, netip.Addr.IsValid)
+	if address, err := netip.ParseAddr(c.Target); err == nil {
 		i.others = append(i.others, address.Unmap())
 	}
-	if m.Address.IsValid() {
-		i.addresses = append(i.addresses, m.Address)
-	}
-	if m.Inspected {
-		i.names = append(i.names, m.Name(), m.Facts.Hostname, m.KubeletName())
-		i.others = append(i.others, m.Facts.Addresses...)
-	}
+	i.others = append(i.others, c.Addresses...)
 	return i
 }
 

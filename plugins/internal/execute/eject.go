@@ -144,9 +144,9 @@ func (l *removal) step(action plan.Action) step.Step {
 	panic(fmt.Sprintf("no step for the action %T", action))
 }
 
-// knownInAdvance reports whether a dry run can show the details of an action in a later stage of a replacement. They
-// don't depend on the earlier stages, and the checks have already run.
-func knownInAdvance(p plan.Plan, a plan.Action) bool {
+// isCheckedInAdvance reports whether a dry run can show the details of an action in a later stage of a replacement.
+// They don't depend on the earlier stages, and the checks have already run.
+func isCheckedInAdvance(p plan.Plan, a plan.Action) bool {
 	switch a.(type) {
 	case plan.TakeSnapshot, plan.DrainTarget, plan.RemoveBackups, plan.ResetTarget, plan.RemoveFromFile,
 		plan.DeleteTargetObjects, plan.InstallK0s:

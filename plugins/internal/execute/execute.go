@@ -29,6 +29,7 @@ type Inputs struct {
 	Entries      operation.Entries // for plan.FileEntries
 	Backup       *backup.File      // for a restore
 	KeepVersion  bool              // a restore doesn't install the backup's k0s version
+	Removal      RemovalInputs
 }
 
 // Executor implements loop.Cluster.
@@ -39,6 +40,8 @@ type Executor struct {
 	found findings
 	locks locks
 	done  progress
+
+	removed RemovalOutcome
 }
 
 // findings are what checks have found out for the actions, such as where a host gets k0s from.
@@ -252,6 +255,9 @@ func (e *Executor) use(scope plan.Scope) error {
 	}
 	for _, m := range e.machines(scope.Ignored) {
 		m.Part = machine.Ignored
+	}
+	for _, m := range e.Controllers(scope.Leaving) {
+		m.Part = machine.Leaving
 	}
 	if seed := cp.Find(scope.Seed.ID); seed != nil {
 		cp.SetSeed(seed)

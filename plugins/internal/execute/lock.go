@@ -27,6 +27,9 @@ func (e *Executor) Lock(ctx context.Context, stage plan.Stage) (context.Context,
 			return nil, err
 		}
 		l.release = append(l.release, release)
+		if err := e.op.Options.CheckFileUnchanged(); err != nil {
+			return nil, err
+		}
 	}
 	if !l.hosts && !stage.Scope.WithoutAPI { // this command's own Lease would hide the previous one
 		e.found.outdated = e.op.CheckUpToDate(ctx) != nil

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
 	"strings"
 	"time"
 
@@ -66,6 +68,7 @@ type Options struct {
 	userAPI     *kube.Cluster      // see UserAPI
 	recordedFor *kubeconfigCluster // the cluster of the context that records File; nil if File is from -f
 	warned      []string           // the cluster file's warnings that the user has seen
+	fileInfo    fs.FileInfo        // of the cluster file when Complete read it
 }
 
 // NewOptions returns the defaults.
@@ -152,6 +155,7 @@ func (o *Options) WithClusterFlags(command string) string { return o.Selection()
 
 // Complete reads the cluster file.
 func (o *Options) Complete() error {
+	o.fileInfo, _ = os.Stat(o.File) // reading the file reports the error
 	switch {
 	case o.File == "":
 		return &cli.UsageError{Err: errors.New("no cluster file specified: use -f FILE")}
@@ -159,6 +163,20 @@ func (o *Options) Complete() error {
 		return o.useControllers(config.LoadHosts(o.File))
 	}
 	return o.use(config.Load(o.File, o.targets(o.LoadBalancers)...))
+}
+
+// CheckFileUnchanged returns an error if the cluster file was written after Complete. The goal comes from
+// the file, so a plan for the previous content could add a host again that another command has just removed.
+func (o *Options) CheckFileUnchanged() error {
+	before := o.fileInfo
+	if before == nil || !before.Mode().IsRegular() { // a pipe can't be read again
+		return nil
+	}
+	if now, err := os.Stat(o.File); err != nil || !now.ModTime().Equal(before.ModTime()) || now.Size() != before.Size() {
+		err := fmt.Errorf("%s has changed since this command read it: run the same command again", o.File)
+		return &cli.UncheckedError{Err: err}
+	}
+	return nil
 }
 
 // use stores a cluster file in o.Cluster, unless reading it has failed.

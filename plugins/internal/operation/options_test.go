@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
 // parse returns the options of a command that can do without -f.
@@ -160,5 +161,23 @@ func TestBranches(t *testing.T) {
 		if got := strings.Join(texts, "|"); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestAChangedFileIsRefused(t *testing.T) {
+	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
+	o.File = filepath.Join(t.TempDir(), "cluster.yaml")
+	if err := os.WriteFile(o.File, []byte("before"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	_ = o.Complete() // the content doesn't matter
+	if err := o.CheckFileUnchanged(); err != nil {
+		t.Errorf("an unchanged file: %v", err)
+	}
+	if err := os.WriteFile(o.File, []byte("afterwards"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := o.CheckFileUnchanged(); cli.ExitCode(err) != cli.ExitRetry {
+		t.Errorf("a changed file: %v", err)
 	}
 }

@@ -6,33 +6,15 @@ import (
 	"net/netip"
 	"regexp"
 	"strconv"
-	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
-// withoutBrackets removes the brackets around an IPv6 address. URLs need them, but k0s doesn't accept them.
-func withoutBrackets(s string) string {
-	if strings.HasPrefix(s, "[") && strings.HasSuffix(s, "]") {
-		if _, err := netip.ParseAddr(s[1 : len(s)-1]); err == nil {
-			return s[1 : len(s)-1]
-		}
-	}
-	return s
-}
-
-// canonical returns the standard form of an address: the shortest one for IP addresses, and lower case for names.
-func canonical(address string) string {
-	address = withoutBrackets(address)
-	if ip, err := netip.ParseAddr(address); err == nil {
-		return ip.Unmap().String()
-	}
-	return strings.ToLower(strings.TrimSuffix(address, "."))
-}
-
 // SameAddress reports whether two addresses are the same, whatever their form. Empty ones never are.
-func SameAddress(a, b string) bool { return a != "" && canonical(a) == canonical(b) }
+func SameAddress(a, b string) bool { return ipaddr.Same(a, b) }
 
 func isIP(s string) bool {
-	_, err := netip.ParseAddr(withoutBrackets(s))
+	_, err := netip.ParseAddr(ipaddr.WithoutBrackets(s))
 	return err == nil
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // Complete adds the load balancer hosts from SetLoadBalancer, gets the load balancer's ports and address from the
@@ -194,7 +196,7 @@ func (c *completion) statsPort() int {
 
 // address gets the load balancer's address from k0s's configuration, or from its only host.
 func (c *completion) address() {
-	external := canonical(c.Cluster.K0s.Config.ExternalAddress())
+	external := ipaddr.Canonical(c.Cluster.K0s.Config.ExternalAddress())
 	line := c.lines["lb address"]
 	previous := "" // the address of a single controller, which the load balancer's address replaces
 	if (c.lb.Address != "" || len(c.lb.Hosts) > 0) && c.lb.Address != external && c.isControllers(external) {
@@ -231,7 +233,7 @@ func (c *completion) address() {
 				"use the load balancer's own address", c.lb.Address, i, h.Line)
 		}
 	}
-	konnectivity := withoutBrackets(c.Cluster.K0s.Config.text("spec", "konnectivity", "externalAddress"))
+	konnectivity := ipaddr.WithoutBrackets(c.Cluster.K0s.Config.text("spec", "konnectivity", "externalAddress"))
 	if konnectivity != "" && !SameAddress(konnectivity, c.lb.Address) {
 		c.warn(c.lines["k0s konnectivity"], "spec.k0s.config.spec.konnectivity.externalAddress",
 			"konnectivity agents connect to %s instead of the load balancer %s: remove this, unless it's intended",
@@ -258,7 +260,7 @@ func (h *HAProxyEntry) ownAddress() string {
 	if address := h.Address(); address != "" {
 		return address
 	}
-	if address := canonical(h.Conn.Address()); IsHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
+	if address := ipaddr.Canonical(h.Conn.Address()); IsHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
 		return address
 	}
 	return ""

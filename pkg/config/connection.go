@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // Connection describes how to connect to a machine. Exactly one of its fields is set.
@@ -105,13 +107,13 @@ func (c Connection) ID() string {
 func (c Connection) key() string {
 	switch {
 	case c.SSH != nil:
-		key := fmt.Sprintf("%s %d", canonical(c.SSH.Address), c.SSH.Port)
+		key := fmt.Sprintf("%s %d", ipaddr.Canonical(c.SSH.Address), c.SSH.Port)
 		if c.SSH.Bastion != nil {
 			key += " via " + Connection{SSH: c.SSH.Bastion}.key()
 		}
 		return key
 	case c.OpenSSH != nil:
-		return fmt.Sprintf("%s %d", canonical(c.OpenSSH.Address), cmp.Or(c.OpenSSH.Port, defaultSSHPort))
+		return fmt.Sprintf("%s %d", ipaddr.Canonical(c.OpenSSH.Address), cmp.Or(c.OpenSSH.Port, defaultSSHPort))
 	}
 	return c.String()
 }
@@ -135,7 +137,7 @@ func addressOf(private string, c Connection) string {
 	if private != "" {
 		return private
 	}
-	if address := canonical(c.Address()); !c.forwarded && checkPeer(address) == nil {
+	if address := ipaddr.Canonical(c.Address()); !c.forwarded && checkPeer(address) == nil {
 		return address
 	}
 	return ""

@@ -34,7 +34,7 @@ func (o Object) VirtualAddress() string {
 			if _, err := ipaddr.Parse(address); err != nil {
 				return ""
 			}
-			return canonical(address)
+			return ipaddr.Canonical(address)
 		}
 	}
 	return ""

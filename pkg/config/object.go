@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // k0s's default ports.
@@ -146,7 +148,7 @@ func (o Object) number(defaultValue int, names ...string) int {
 
 // ExternalAddress returns spec.api.externalAddress without the brackets of an IPv6 address, or "".
 func (o Object) ExternalAddress() string {
-	return withoutBrackets(o.text("spec", "api", "externalAddress"))
+	return ipaddr.WithoutBrackets(o.text("spec", "api", "externalAddress"))
 }
 
 // SANs returns spec.api.sans.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 const (
@@ -45,7 +47,7 @@ func (v value) sshAddress() string {
 	if !ok {
 		return ""
 	}
-	s = withoutBrackets(s)
+	s = ipaddr.WithoutBrackets(s)
 	if err := checkHost(s); err != nil {
 		v.fail("%v", err)
 	}
@@ -58,7 +60,7 @@ func (v value) openSSHAddress() string {
 		strings.ContainsAny(text, shellCharacters)) {
 		v.fail("%q isn't a valid address or alias", text)
 	}
-	return withoutBrackets(text)
+	return ipaddr.WithoutBrackets(text)
 }
 
 // sshOptions parses values for ssh's -o, which can be single values or lists.

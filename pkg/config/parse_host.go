@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // checkFields applies the host's install flags, and checks its fields against each other.
@@ -135,7 +137,7 @@ func (v value) networkInterface() string {
 }
 
 func (v value) peerAddress() string {
-	s := withoutBrackets(v.str())
+	s := ipaddr.WithoutBrackets(v.str())
 	if s == "" {
 		return ""
 	}
@@ -143,7 +145,7 @@ func (v value) peerAddress() string {
 		v.fail("%v", err)
 		return ""
 	}
-	return canonical(s)
+	return ipaddr.Canonical(s)
 }
 
 // stateDir parses a directory for k0s's data.

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // k0sConfig parses spec.k0s.config. It keeps all fields, but only checks those that matter for high availability. k0s
@@ -40,16 +42,16 @@ func (p *parser) k0sConfig(v value, c *Cluster) {
 
 func (p *parser) k0sAddresses(at func(string) value) {
 	external := at("spec.api.externalAddress")
-	if s := withoutBrackets(external.str()); s != "" {
+	if s := ipaddr.WithoutBrackets(external.str()); s != "" {
 		if host, _, ok := hostPort(s); ok {
 			external.fail("%q contains a port, which would break the join tokens of controllers: write %s, and set ports in "+
-				"spec.api.port and spec.api.k0sApiPort", s, withoutBrackets(host))
+				"spec.api.port and spec.api.k0sApiPort", s, ipaddr.WithoutBrackets(host))
 		} else if err := checkHost(s); err != nil {
 			external.fail("%v", err)
 		}
 	}
 	for _, san := range at("spec.api.sans").items() {
-		if s := san.str(); s != "" && !strings.HasPrefix(s, "*.") && checkHost(withoutBrackets(s)) != nil {
+		if s := san.str(); s != "" && !strings.HasPrefix(s, "*.") && checkHost(ipaddr.WithoutBrackets(s)) != nil {
 			san.fail("%q isn't a valid IP address or hostname", s)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // Defaults for the fields of the LoadBalancer document.
@@ -35,7 +37,7 @@ func newLoadBalancer() *LoadBalancer {
 // NewLoadBalancer returns a load balancer with this address, defaults for everything else, and no hosts.
 func NewLoadBalancer(address string) *LoadBalancer {
 	lb := newLoadBalancer()
-	lb.Address = canonical(address)
+	lb.Address = ipaddr.Canonical(address)
 	return lb
 }
 
@@ -69,7 +71,7 @@ func (v value) loadBalancerName() string {
 }
 
 func (v value) loadBalancerAddress() string {
-	s := withoutBrackets(v.str())
+	s := ipaddr.WithoutBrackets(v.str())
 	if s == "" {
 		return ""
 	}
@@ -78,7 +80,7 @@ func (v value) loadBalancerAddress() string {
 	} else if strings.Contains(s, "%") {
 		v.fail("%q has a zone: use an address that all hosts can reach", s)
 	}
-	return canonical(s)
+	return ipaddr.Canonical(s)
 }
 
 func (v value) balance() string {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"strconv"
 	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 )
 
 // parseTarget parses [USER@]HOST[:PORT]. An IPv6 address with a port needs brackets. Missing parts are empty.
@@ -23,7 +25,7 @@ func parseTarget(text string) (*SSH, error) {
 			return nil, fmt.Errorf("port %s is out of range: use a number from 1 to 65535", port)
 		}
 	}
-	target.Address = withoutBrackets(target.Address)
+	target.Address = ipaddr.WithoutBrackets(target.Address)
 	if err := checkHost(target.Address); err != nil {
 		return nil, fmt.Errorf("%w. Use the format [USER@]HOST[:PORT]", err)
 	}

@@ -111,10 +111,10 @@ func (d *diagnosis) join(purpose string, c Controller) Action {
 }
 
 func (d *diagnosis) otherCluster(c Controller) *Finding {
-	if c.CA == "" || c.CA == d.CA() {
+	ours, found := d.Identity().rival(c)
+	if !found {
 		return nil
 	}
-	ours := d.Controllers[slices.IndexFunc(d.Controllers, func(c Controller) bool { return c.CA == d.CA() })]
 	return new(finding(OtherCluster, Problem, c.Name, "%s belongs to a different cluster than %s", c.Name, ours.Name).
 		fix(byHand("Correct the addresses in %s.", d.Selection.file())))
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
@@ -19,6 +20,22 @@ type LoadBalancer struct {
 	Expires  time.Time             `json:",omitzero"` // end of the health checks' client certificate
 	// KeepalivedStopped says that the host should run keepalived for the virtual address, but doesn't.
 	KeepalivedStopped bool `json:",omitempty"`
+	// Setup is nil if the host couldn't be inspected.
+	Setup *BalancerSetup `json:",omitempty"`
+}
+
+// BalancerSetup is what kubectl-ha's files on a load balancer say about their cluster.
+type BalancerSetup struct {
+	Issuer     string        `json:",omitempty"` // fingerprint of the CA next to the health checks' client certificate
+	Block      *ManagedBlock `json:",omitempty"` // nil if HAProxy's file has no valid one
+	Unreadable bool          `json:",omitempty"` // HAProxy's file has an invalid managed block
+}
+
+// ManagedBlock is kubectl-ha's part of HAProxy's file.
+type ManagedBlock struct {
+	Name    string
+	UsesCA  bool // for its health checks
+	Servers []netip.Addr
 }
 
 // endpointRows checks what's in front of the controllers.

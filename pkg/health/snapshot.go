@@ -18,6 +18,7 @@ import (
 type Snapshot struct {
 	Taken     time.Time // on this machine's clock
 	Selection Selection
+	Address   Address `json:",omitzero"`
 
 	Controllers []Controller
 	Workers     []Worker `json:",omitempty"`
@@ -70,6 +71,7 @@ type Host struct {
 	NeedsReboot      bool          `json:",omitempty"`
 	Version          string        // of k0s
 	Node             string        // name of its Node; empty if it has none
+	Folders          k0s.Folders   `json:",omitzero"` // in its entry
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
 }
@@ -119,6 +121,11 @@ type Controller struct {
 	EtcdData    bool       // it has an etcd database
 	Token       bool       // it still has a join token
 
+	Configured      bool   `json:",omitempty"` // it has a valid k0s.yaml
+	ExternalAddress string `json:",omitempty"` // in its k0s.yaml
+	VirtualAddress  string `json:",omitempty"` // in its k0s.yaml, for k0s's own load balancing
+	Balances        bool   `json:",omitempty"` // that load balancing is enabled
+
 	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
 	Updating   bool            `json:",omitempty"` // it still has the previous settings of an update, for a rollback
 
@@ -138,6 +145,9 @@ type Controller struct {
 	Crashing       bool     // k0s or one of its components keeps ending
 	LastError      string   // in k0s's log; only known if something doesn't work
 }
+
+// Inspected reports whether it's known which cluster the controller belongs to. SSH may have failed after that.
+func (c Controller) Inspected() bool { return c.SSH == nil || c.CA != "" }
 
 // Member returns the controller's etcd member. If the controller has moved, the member has another address.
 func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {

@@ -73,9 +73,10 @@ func (d *diagnosis) checkWorkloads() {
 
 // leaders returns the reachable controllers that can become k0s's leader, even if they're stopped now.
 func (d *diagnosis) leaders() []Controller {
+	id := d.Identity()
 	return slices.DeleteFunc(slices.Clone(d.Controllers), func(c Controller) bool {
 		_, isMember := c.Member(d.Etcd.Members)
-		return c.SSH != nil || c.CA != d.CA() || !c.EtcdData || !isMember && len(d.Etcd.Members) > 0
+		return c.SSH != nil || !id.HasCA(c.CA) || !c.EtcdData || !isMember && len(d.Etcd.Members) > 0
 	})
 }
 

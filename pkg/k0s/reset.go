@@ -62,6 +62,25 @@ func (n *Instance) Reset(ctx context.Context) error {
 	return nil
 }
 
+// Folders are the folders of k0s on a host. They're empty if they have their default paths.
+type Folders struct {
+	Data    string `json:",omitempty"`
+	Kubelet string `json:",omitempty"`
+}
+
+// ResetCommand returns the command with which users run ResetScript on a host with these folders. It leaves the host to
+// the user, because the address of an unreachable host may now be another one's.
+func (f Folders) ResetCommand(flags ...string) string {
+	words := append([]string{"kubectl", "ha-reset", "script"}, flags...)
+	if f.Data != "" {
+		words = append(words, "--data-dir", f.Data)
+	}
+	if f.Kubelet != "" {
+		words = append(words, "--kubelet-root-dir", f.Kubelet)
+	}
+	return shell.Join(words) + " | ssh HOST sudo sh"
+}
+
 // stopK0s starts a script for users. sudo can remove the folders in which we install k0s from PATH.
 const stopK0s = `PATH=$PATH:/usr/local/bin:/opt/bin
 command -v k0s >/dev/null || { echo "k0s isn't on PATH, so nothing was deleted" >&2; exit 1; }

@@ -96,26 +96,27 @@ type Check string
 
 // Checks of stages that add hosts.
 const (
-	HostsCanFormCluster Check = "the hosts have the right addresses, names and clocks, and their ports are free"
-	InstallationsMatch  Check = "k0s on the hosts belongs to this cluster, and has the files that it needs"
-	ReleaseIsAvailable  Check = "new hosts can get the cluster's k0s version"
-	NodeNamesAreFree    Check = "no other host has a Node with the name of a new one"
-	RoutesAreOpen       Check = "the hosts can reach each other's ports"
-	BalancersCanBeSetUp Check = "the load balancers can serve this control plane, and serve no other"
-	BalancersWork       Check = "the load balancers serve this control plane, or no longer serve clients"
-	SyncerIsAvailable   Check = "the syncer's image and helper can be installed"
-	KubeconfigIsOurs    Check = "the kubeconfig doesn't belong to another cluster"
-	NoDataWasMovedAside Check = "no interrupted restore has moved etcd's data aside"
-	SettingsMatch       Check = "running hosts have the settings in the cluster file; only a warning"
+	HostsCanFormCluster  Check = "the hosts have the right addresses, names and clocks, and their ports are free"
+	InstallationsWork    Check = "k0s on the controllers works with the cluster file, and has the files that it needs"
+	WorkersUseOurServers Check = "no worker runs a controller, or uses a restored copy of the control plane"
+	ReleaseIsAvailable   Check = "new hosts can get the cluster's k0s version"
+	NodeNamesAreFree     Check = "no other host has a Node with the name of a new one"
+	RoutesAreOpen        Check = "the hosts can reach each other's ports"
+	BalancersCanBeSetUp  Check = "the load balancers can serve this control plane, and serve no other"
+	BalancersWork        Check = "the load balancers serve this control plane, or no longer serve clients"
+	SyncerIsAvailable    Check = "the syncer's image and helper can be installed"
+	KubeconfigIsOurs     Check = "the kubeconfig doesn't belong to another cluster"
+	NoDataWasMovedAside  Check = "no interrupted restore has moved etcd's data aside"
+	SettingsMatch        Check = "running hosts have the settings in the cluster file; only a warning"
 )
 
 // Checks of a recovery or restore.
 const (
-	ControllersAreOurs   Check = "all controllers have this cluster's address, unlike those of a restored copy"
+	RolesMatch           Check = "no controller runs k0s with another role or data directory, and so for an unknown cluster"
 	SurvivorCanTakeOver  Check = "no quorum exists elsewhere, and the survivor has room for a copy of its data"
 	BackupFitsHosts      Check = "the hosts can get the backup's k0s version and files"
 	SeedHasRoom          Check = "the first controller has room for the backup"
 	OriginalIsGone       Check = "the backup's control plane doesn't run at our address, load balancers or workers"
 	BalancersAcceptHosts Check = "the load balancers can forward to the restored control plane"
-	HostsCanRejoin       Check = "the controllers have room for their present data, and the workers are ours"
+	HostsCanRejoin       Check = "the controllers have room for their present data"
 )

@@ -276,7 +276,8 @@ func (a RestoreData) Describe() Description {
 
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Checkpoint, c.Bypasses = a.Checkpoint.Cluster, &a.Checkpoint, false
+		c.CA, c.Checkpoint = a.Checkpoint.Cluster, &a.Checkpoint
+		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)
 	})

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -77,6 +78,7 @@ func (a CreateCluster) Describe() Description {
 func (a CreateCluster) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		c.CA, c.Disabled = "a new CA", false
+		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.start(c)
 	})
@@ -111,7 +113,7 @@ func (a AddExternalAddress) Describe() Description {
 }
 
 func (a AddExternalAddress) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Bypasses = false })
+	p.eachController(a.Hosts, p.useAddress)
 }
 
 // JoinControllers makes ready members of controllers, one after the other. It continues an interrupted join, and rolls
@@ -131,7 +133,8 @@ func (a JoinControllers) effect(p prediction) {
 			member := p.memberFor(c)
 			members = append(filter(members, func(m etcd.Member) bool { return !m.HasAddress(c.Address) }), member)
 			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID}}
-			c.Disabled, c.Bypasses = false, false
+			c.Disabled = false
+			p.useAddress(c)
 		}
 		c.CA, c.EtcdData, c.Token = ca, true, false
 		p.start(c)
@@ -162,7 +165,7 @@ func (a JoinWorkers) Describe() Description { return a.describe("join-workers", 
 func (a JoinWorkers) effect(p prediction) {
 	p.eachWorker(a.Hosts, func(w *worker) {
 		if w.Service = "active"; !w.Joined() {
-			w.Server, w.CA, w.Node = "the control plane's", p.CA(), w.Name
+			w.Server, w.CA, w.Node = cmp.Or(p.Endpoint.URL, "the seed's"), p.CA(), w.Name
 			p.changeObjects(func(o *health.Objects) { o.Nodes = append(o.Nodes, kube.Node{Name: w.Node, Ready: true}) })
 		}
 	})
@@ -178,7 +181,7 @@ func (a RepointWorkers) Describe() Description {
 }
 
 func (a RepointWorkers) effect(p prediction) {
-	p.eachWorker(a.Hosts, func(w *worker) { w.Bypasses = false })
+	p.eachWorker(a.Hosts, func(w *worker) { w.Server, w.Bypasses = cmp.Or(p.Endpoint.URL, w.Server), false })
 }
 
 // ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.

@@ -26,7 +26,7 @@ func (Init) next(s *health.Snapshot) Stage {
 // the first controller starts. The other hosts need it, because join tokens contain its address.
 func setUp(s *health.Snapshot, ignored []Host) Stage {
 	stage := Stage{Last: true, Scope: Scope{Ignored: ignored}, Checks: []Check{
-		HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, BalancersCanBeSetUp, RoutesAreOpen, SyncerIsAvailable,
+		HostsCanFormCluster, InstallationsWork, ReleaseIsAvailable, BalancersCanBeSetUp, RoutesAreOpen, SyncerIsAvailable,
 	}}
 	stage.refuse(slices.Concat(balancersOutOfService(s), sshProblems(unreachable(s)), balancerProblems(s))...)
 	controllers := reachable(s)
@@ -39,6 +39,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	members := stage.findMembers(s, seed, controllers)
 	stage.postponeNewWorkers(s, seed, members)
 	workers := stage.chooseWorkers(s, hasCA(seed))
+	stage.checkOwnership(s, controllers, workers)
 	if hasCA(seed) && !slices.ContainsFunc(controllers, func(c controller) bool { return c.EtcdData || c.Starts() }) {
 		stage.Checks = append(stage.Checks, NoDataWasMovedAside) // k0s would create an empty cluster with the same CA
 	}

@@ -34,11 +34,12 @@ func grow(s *health.Snapshot, wanted func(controller) bool) Stage {
 		return refuse(problems...)
 	}
 	stage := Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}, Checks: []Check{
-		BalancersWork, HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
+		BalancersWork, HostsCanFormCluster, InstallationsWork, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
 	}}
 	controllers := stage.chooseControllers(s, members, wanted)
 	stage.refuse(stage.compareMembers(s, controllers, members, len(stage.Problems) == 0)...)
 	workers := stage.chooseWorkers(s, true)
+	stage.checkOwnership(s, controllers, workers)
 
 	var (
 		voters    = filter(controllers, func(c controller) bool { return isVoter(c, members) })

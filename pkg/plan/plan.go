@@ -56,7 +56,7 @@ const maxStages = 20
 // Make returns the plan that leads from the state to the goal. It doesn't change the state. The plan is empty if the
 // goal is reached. If the first stage has problems, the plan ends there.
 func Make(state *health.Snapshot, goal Goal) Plan {
-	if problems := checkOneCluster(state); len(problems) > 0 {
+	if problems := state.Identity().CheckOneCluster(); len(problems) > 0 {
 		return Plan{refuse(problems...)}
 	}
 	var p Plan

@@ -57,6 +57,15 @@ func changeCheckpoint(c *controller, change func(*k0s.Checkpoint)) {
 	}
 }
 
+// useAddress writes the address from the cluster file to a controller's k0s.yaml.
+func (p prediction) useAddress(c *controller) {
+	c.Configured, c.Bypasses, c.ExternalAddress = true, false, p.Address.Host
+	c.VirtualAddress, c.Balances = p.Address.Virtual, p.Address.Virtual != ""
+	if p.Address.Internal {
+		c.ExternalAddress = ""
+	}
+}
+
 // stop stops k0s on a controller. Its member list stays in its files.
 func (p prediction) stop(c *controller) {
 	if view, responds := p.Etcd.Views[c.MemberID]; responds {

@@ -20,11 +20,19 @@ func (g Recover) next(s *health.Snapshot) Stage {
 	if len(reachable(s)) == 0 {
 		return refuse(sshProblems(unreachable(s))...)
 	}
-	if d := situationOf(s); !d.working() {
+	d, refused := situationOf(s), health.Elsewhere
+	if !d.working() { // the first stage resets controllers
+		refused = health.Unproven
+	}
+	if problems := s.Identity().CheckControllers(refused, reachable(s)...); len(problems) > 0 {
+		return refuse(problems...)
+	}
+	if !d.working() {
 		stage := g.takeOver(s, d)
-		stage.Checks = append(stage.Checks, ControllersAreOurs)
+		stage.Checks = append(stage.Checks, RolesMatch)
 		return stage
-	} else if awaited := on(d.awaited()).Hosts; len(awaited) > 0 {
+	}
+	if awaited := on(d.awaited()).Hosts; len(awaited) > 0 {
 		return grow(s, func(c controller) bool { return HostOf(c.Host).In(awaited) })
 	}
 	return Stage{}
@@ -47,7 +55,7 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 
 	moved := r.survivor.MovedFrom.IsValid()
 	if !r.survivor.formed() {
-		stage.refuse(checkLost(s, r.survivor.Controller)...)
+		stage.refuse(checkLost(s)...)
 		stage.Checks = []Check{SurvivorCanTakeOver}
 		stage.add(r.stop())
 		stage.addIf(moved, AllowSyncer{})
@@ -75,14 +83,14 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 }
 
 // checkLost returns an error for each controller that the recovery can't stop, although it isn't lost.
-func checkLost(s *health.Snapshot, survivor controller) []error {
+func checkLost(s *health.Snapshot) []error {
 	var problems []error
 	for _, c := range s.Controllers {
 		switch {
 		case c.Listed && c.SSH != nil && (c.SSH.Kind != health.Unreachable || c.SSH.Connected):
 			problems = append(problems, fmt.Errorf("%w: this host responds, so it isn't lost: solve this problem, or "+
 				"power it off", c.SSH.Err()))
-		case !c.Listed && c.EtcdData && c.CA == survivor.CA:
+		case !c.Listed && c.EtcdData && s.Identity().HasCA(c.CA):
 			problems = append(problems, fmt.Errorf("the member %s (%s) responds, so it isn't lost, and its data may be "+
 				"the most recent: add it to the cluster file, or power it off", c.Name, c.Target))
 		}

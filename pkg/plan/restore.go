@@ -34,8 +34,10 @@ func (g Restore) next(s *health.Snapshot) Stage {
 	if problems := append(sshProblems(unreachable(s)), balancerProblems(s)...); len(problems) > 0 {
 		return refuse(problems...)
 	}
-	if err := g.checkOrigin(s); err != nil { // the advice of other checks would be for the wrong cluster
-		return refuse(err)
+	if strangers := foreignHosts(s, s.Identity().OfBackup(g.Backup.CA)); len(strangers) > 0 {
+		// Usually, it's the wrong backup. The advice of other checks would be for the wrong cluster.
+		return refuse(fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other "+
+			"hosts in the cluster file", health.List(strangers), g.Backup.Origin))
 	}
 	switch seed, restored := g.restoredOn(s); {
 	case !restored:
@@ -58,8 +60,11 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 	stage.warnOfWorkloads(s)
 	stage.refuse(checkUnknownData(controllers)...)
 	if len(replaced) > 0 {
+		if problems := s.Identity().CheckControllers(health.Unproven, controllers...); len(problems) > 0 {
+			return refuse(problems...)
+		}
 		stage.refuse(g.checkUnlistedMembers(s)...)
-		stage.Checks = append(stage.Checks, ControllersAreOurs, HostsCanRejoin)
+		stage.Checks = append(stage.Checks, RolesMatch, HostsCanRejoin, WorkersUseOurServers)
 	}
 	stage.Checks = append(stage.Checks, SeedHasRoom)
 
@@ -199,21 +204,16 @@ func backupSource(s *health.Snapshot) []controller {
 	return filter(s.Controllers, func(c controller) bool { return err == nil && c.MemberID == source.ID && c.Running })
 }
 
-// checkOrigin returns an error if hosts belong to another cluster than the backup. Usually, it's the wrong backup.
-func (g Restore) checkOrigin(s *health.Snapshot) error {
-	isForeign := func(ca string) bool { return ca != "" && ca != g.Backup.CA }
+// foreignHosts returns the IDs of the controllers and workers that belong to another cluster.
+func foreignHosts(s *health.Snapshot, id health.Identity) []string {
 	var ids []string
 	for _, h := range on(
-		filter(reachable(s), func(c controller) bool { return isForeign(c.CA) }),
-		filter(s.Workers, func(w worker) bool { return isForeign(w.CA) })...,
+		filter(reachable(s), func(c controller) bool { return id.Controller(c).Ownership == health.Foreign }),
+		filter(s.Workers, func(w worker) bool { return id.Worker(w).Ownership == health.Foreign })...,
 	).Hosts {
 		ids = append(ids, h.ID)
 	}
-	if len(ids) == 0 {
-		return nil
-	}
-	return fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other hosts in "+
-		"the cluster file", health.List(ids), g.Backup.Origin)
+	return ids
 }
 
 // checkUnknownData returns an error for each controller on which k0s has run for an unknown cluster.

@@ -87,18 +87,15 @@ func balancersOutOfService(s *health.Snapshot) []error {
 	return health.BalancersInMaintenance(s, addresses).Errors()
 }
 
-// checkOneCluster returns an error for each controller that belongs to another cluster than most. It doesn't say which
-// host is the wrong one, because most of the right ones may be unreachable.
-func checkOneCluster(s *health.Snapshot) []error {
-	listed := health.Snapshot{Controllers: reachable(s)}
-	ca := listed.CA()
-	ours := filter(listed.Controllers, func(c controller) bool { return c.CA == ca })
-	var problems []error
-	for _, c := range filter(listed.Controllers, func(c controller) bool { return c.CA != "" && c.CA != ca }) {
-		problems = append(problems, fmt.Errorf("%s: it belongs to a different cluster than %s: correct the cluster file",
-			c.ID, ours[0].ID))
-	}
-	return problems
+// checkOwnership refuses to add hosts to another cluster than the one in the file, and to start hosts of such a cluster.
+// A voter with another address than the seed only has a wrong setting.
+func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller, workers []worker) {
+	id := s.Identity()
+	stage.refuse(id.CheckControllers(health.Elsewhere, filter(controllers, func(c controller) bool {
+		return c.ID == stage.Scope.Seed.ID || hasData(c) && !isVoter(c, s.Etcd.Members)
+	})...)...)
+	stage.refuse(id.CheckWorkers(workers...)...)
+	stage.Checks = append(stage.Checks, WorkersUseOurServers)
 }
 
 // isNew reports whether a controller belongs to no cluster.

@@ -65,7 +65,8 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
 		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(toHosts))
 		conn.cp.Inspect(ctx)
-		if err := cmp.Or(conn.cp.CheckCluster(), o.CheckRecordedFile(conn.cp)); err != nil {
+		strangers := conn.cp.Identity(o.Cluster.LoadBalancer).CheckOneCluster()
+		if err := cmp.Or(cli.Preflight(strangers), o.CheckRecordedFile(conn.cp)); err != nil {
 			conn.close()
 			return nil, err
 		}

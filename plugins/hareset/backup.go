@@ -166,7 +166,7 @@ func findEarlier(ctx context.Context, cp *controlplane.ControlPlane, files []str
 			continue
 		}
 		file.Close()
-		if !cp.Existed() || file.Fingerprint == cp.CA() {
+		if !cp.Existed() || cp.HasCA(file.Fingerprint) {
 			return earlierBackup{path: name, ca: file.Fingerprint, taken: file.Taken}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -49,14 +50,23 @@ func plan(ctx context.Context, op *operation.Operation, skipBackup bool, now tim
 		return r, machine.Problems(err)
 	}
 	// Once the controllers are reset, only their backup says which CA the cluster had.
-	ca := cmp.Or(cp.CA(), found.earlier.ca)
-	problems := slices.Concat(cp.CheckEveryHost(lb.Config), checkName(saved, cp), checkMembers(op),
-		lb.CheckOwner(ctx, cp.Addresses(), ca))
+	state := op.State(ctx)
+	id := state.Identity()
+	if found.earlier.ca != "" {
+		id = id.OfBackup(found.earlier.ca)
+	}
+	problems := slices.Concat(cp.CheckRoles(), id.CheckControllers(health.Unproven, state.Controllers...),
+		checkName(saved, cp), checkMembers(op), lb.CheckOtherFiles(ctx))
+	for _, b := range machine.Filter(state.Endpoint.Balancers, func(b health.LoadBalancer) bool { return b.Setup != nil }) {
+		if v := id.Balancer(*b.Setup); v.Ownership != health.Ours {
+			problems = append(problems, fmt.Errorf("%s: %s", b.ID, v.Reason))
+		}
+	}
 	for _, m := range r.hosts() {
-		err := cmp.Or(m.CheckInstallation(), checkWorker(m, ca, cp))
+		err := cmp.Or(m.CheckInstallation(), checkWorker(m, id, lb.Config))
 		problems = append(problems, machine.Problems(m.At(err))...)
 	}
-	problems = append(problems, machine.Problems(machine.Each(ctx, r.workers, cp.Parallel, cp.CheckServerOf))...)
+	problems = append(problems, cp.CheckServers(ctx, id, r.workers)...)
 	r.backup, err = found.choose(skipBackup, now)
 	return r, append(problems, machine.Problems(err)...)
 }
@@ -108,21 +118,17 @@ func checkMembers(op *operation.Operation) []error {
 	return problems
 }
 
-// checkWorker returns an error if the host is a worker of another cluster than the one with this CA. The CA isn't
-// enough, because a cluster that was restored from a backup of this one has it, too.
-func checkWorker(m *machine.Machine, ca string, cp *controlplane.ControlPlane) error {
-	lb := cp.File.LoadBalancer
-	server, _ := kube.ServerHost(m.APIServer)
-	switch {
-	case m.Entry.IsController() || m.New:
+// checkWorker returns an error unless a worker is known to belong to this cluster, or to none.
+func checkWorker(m *machine.Machine, id health.Identity, lb *config.LoadBalancer) error {
+	switch v := id.Worker(m.ObservedWorker(nil, lb)); {
+	case v.Ownership == health.Ours:
 		return nil
-	case ca == "":
+	case !id.Exists():
 		return fmt.Errorf("it's a worker of the cluster at %s, and neither a controller nor a backup in this directory "+
 			"shows that this is the same one: if it is, clean it with: %s", m.APIServer, machine.CleanCommand(m.Entry))
-	case m.CA != ca || !lb.Internal() && !cp.IsAt(server, lb):
-		return fmt.Errorf("it belongs to another cluster (%s): remove it from the cluster file", m.APIServer)
+	default:
+		return fmt.Errorf("%s: remove it from the cluster file", v.Reason)
 	}
-	return nil
 }
 
 // unlistedNodes returns the names of the Nodes that belong to none of the hosts.

@@ -16,8 +16,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// CheckK0s returns the problems with k0s installations and data that already exist on the controllers.
+// CheckK0s is for commands without a plan. It returns the errors of CheckInstallations and CheckHosts.
 func (cp *ControlPlane) CheckK0s() []error {
+	return append(cp.CheckInstallations(), cp.CheckHosts(cp.File.LoadBalancer)...)
+}
+
+// CheckInstallations returns the problems with k0s installations and data that already exist on the controllers.
+func (cp *ControlPlane) CheckInstallations() []error {
 	var problems []error
 	problem := func(m *Controller, format string, args ...any) {
 		problems = append(problems, fmt.Errorf("%s: "+format, append([]any{m.Conn.Name()}, args...)...))
@@ -26,7 +31,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 		switch {
 		case m.Running() && m.Status().SingleNode:
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
-		case m.checkRole() != nil: // CheckHosts has reported it
+		case m.checkRole() != nil: // CheckRoles reports it
 		case m.Isolated():
 			problem(m, "an interrupted recovery has made it the only member of its etcd: run `%s`",
 				cp.Selection.Suggest("kubectl ha-recover"))
@@ -44,7 +49,7 @@ func (cp *ControlPlane) CheckK0s() []error {
 	if cp.Existed() {
 		problems = append(problems, cp.checkRunningConfig()...)
 	}
-	return append(problems, cp.CheckHosts(cp.File.LoadBalancer)...)
+	return problems
 }
 
 // ToValue returns the end of a message that suggests the running k0s's value, or an empty string if it's unknown.
@@ -85,7 +90,7 @@ func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
 	for _, m := range cp.Controllers() {
 		member, found := etcd.ByAddress(members, m.Address)
 		m.Voter = found && !member.Idle()
-		if m.Voter && m.Running() && m.CA == cp.Seed.CA {
+		if m.Voter && m.Running() && cp.HasCA(m.CA) {
 			m.ControllerVersion = m.Status().Version
 		}
 	}

@@ -96,10 +96,10 @@ func (cp *ControlPlane) Inspect(ctx context.Context) {
 		}
 	}
 	machine.FindNamesakes(cp.Machines())
-	reference := cp.reference()
+	ours := machine.Filter(cp.Controllers(), func(m *Controller) bool { return cp.HasCA(m.CA) })
 	for _, m := range cp.Controllers() {
-		if m.New && reference != nil {
-			m.Address = addressLike(m.Machine, reference.Machine)
+		if m.New && len(ours) > 0 {
+			m.Address = addressLike(m.Machine, ours[0].Machine)
 		}
 	}
 }

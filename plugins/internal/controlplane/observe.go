@@ -11,13 +11,10 @@ import (
 	"sync"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
-	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -107,15 +104,8 @@ func (cp *ControlPlane) WithRequestTimeout(ctx context.Context) (context.Context
 // observe returns the state of a controller, except for what etcd knows.
 func (cp *ControlPlane) observe(ctx context.Context, m *Controller,
 	observeAPI func() (ready, agents *health.Cause)) health.Controller {
-	c := health.Controller{Host: m.Observed(), Address: m.Address, Zone: m.Entry.Labels()[corev1.LabelTopologyZone]}
-	if !m.Inspected {
-		c.Address, _ = ipaddr.Parse(m.Entry.Address())
-		c.Address = cmp.Or(m.Address, c.Address)
-		return c
-	}
-	c.CA, c.EtcdData, c.Token, c.Config = m.CA, m.EtcdData, m.leftover, machine.CauseOf(m.configErr)
-	c.PeerAddress, _ = ipaddr.Parse(m.Config.PeerAddress())
-	if !m.BelongsToCluster() || cp.isForeign(m) {
+	c := m.inspected()
+	if !m.Inspected || !cp.HasCA(m.CA) {
 		return c
 	}
 	c.Components, c.Missing = m.components(m.Facts)
@@ -200,7 +190,7 @@ func (cp *ControlPlane) investigate(ctx context.Context, m *Controller) {
 	defer cancel()
 	var asking sync.WaitGroup
 	defer asking.Wait()
-	if c.EtcdData && c.MemberID == 0 && !cp.isForeign(m) {
+	if c.EtcdData && c.MemberID == 0 && !cp.hasOtherCA(m) {
 		asking.Go(func() { c.AwaitsPeers = machine.CompletesHandshake(patient, m.Conn, etcd.PeerAt(m.Address)) })
 		asking.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, storedTimeout)

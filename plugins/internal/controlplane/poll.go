@@ -49,7 +49,7 @@ func (cp *ControlPlane) ReadyMembers(members []etcd.Member) []etcd.Member {
 func (cp *ControlPlane) Ask(ctx context.Context, controllers []*Controller) (etcd.State, map[uint64]Etcd, error) {
 	var hosts []*Controller
 	for _, m := range controllers {
-		if m.Inspected && (m.BelongsToCluster() || m.Voter) && !cp.isForeign(m) && !slices.Contains(hosts, m) {
+		if m.Inspected && (m.BelongsToCluster() || m.Voter) && !cp.hasOtherCA(m) && !slices.Contains(hosts, m) {
 			hosts = append(hosts, m)
 		}
 	}
@@ -98,7 +98,7 @@ func (cp *ControlPlane) connectUnlistedMembers(ctx context.Context, s etcd.State
 	_ = host.Each(ctx, hosts, cp.Parallel, func(ctx context.Context, m *Controller) error {
 		if cp.inspectUnlisted(ctx, m); m.Problem != nil {
 			m.Problem = fmt.Errorf("%w: add its host to the file", m.Problem)
-		} else if cp.isForeign(m) { // another network can use the same addresses
+		} else if cp.hasOtherCA(m) { // another network can use the same addresses
 			m.Inspected, m.Problem = false, m.At(errors.New("it belongs to another cluster: add the member's host to the file"))
 		}
 		return nil

@@ -64,8 +64,9 @@ func Changed(updates []*Update) []*Update {
 func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine,
 	parallel int) (*Drift, error) {
 	d, version := &Drift{}, ""
+	anyHasCA := slices.ContainsFunc(cp.Controllers(), (*controlplane.Controller).BelongsToCluster)
 	for _, m := range cp.Controllers() {
-		if !m.New && m.CA == cp.MainCA() {
+		if !m.New && (cp.HasCA(m.CA) || !anyHasCA) {
 			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
 				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags()...), Controller: m, Config: cp.DesiredConfig(m),

@@ -52,7 +52,7 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 	}
 
 	e.includeAll() // these checks also look at the controllers that the stage leaves alone
-	if problems := run(take(plan.ControllersAreOurs)); len(problems) > 0 {
+	if problems := run(take(plan.RolesMatch)); len(problems) > 0 {
 		return problems // the other checks would be about the wrong cluster
 	}
 	problems := run(take(plan.SurvivorCanTakeOver))
@@ -89,8 +89,10 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return nil
 	}
 	switch c {
-	case plan.InstallationsMatch:
-		return slices.Concat(cp.CheckK0s(), cp.CheckFiles(ctx), operation.CheckWorkers(ctx, cp, op.Workers))
+	case plan.InstallationsWork:
+		return slices.Concat(cp.CheckInstallations(), cp.CheckRoles(), cp.CheckFiles(ctx))
+	case plan.WorkersUseOurServers:
+		return operation.ProbeWorkers(ctx, cp, e.state.Identity(), op.Workers)
 	case plan.ReleaseIsAvailable:
 		var problems []error
 		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), e.wantedK0s(), cp.Version())
@@ -102,8 +104,8 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	case plan.SettingsMatch:
 		e.warnOfDrift(ctx)
 		return nil
-	case plan.ControllersAreOurs:
-		return cp.CheckEveryHost(lb.Config)
+	case plan.RolesMatch:
+		return cp.CheckRoles()
 	case plan.SurvivorCanTakeOver:
 		return e.checkSurvivor(ctx, cp.Find(stage.Scope.Seed.ID))
 	case plan.BackupFitsHosts:
@@ -137,7 +139,7 @@ func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stag
 	checking.Go(func() { ports = lb.CheckPorts(ctx, op.Hosts(), false) })
 	problems := lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
-		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, cp), lb.CheckAddress(ctx, op.Hosts()))
+		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, e.state.Identity()), lb.CheckAddress(ctx, op.Hosts()))
 	}
 	checking.Wait()
 	return slices.Concat(problems, unlisted, ports)

@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // restoration is how the hosts get a backup's settings.
@@ -85,7 +84,7 @@ func (e *Executor) checkHostsCanRejoin(ctx context.Context) []error {
 	noSpace := machine.Each(ctx, withData, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		return m.K0s.CheckCopy(ctx)
 	})
-	return append(machine.Problems(noSpace), operation.CheckWorkers(ctx, cp, e.op.Workers)...)
+	return machine.Problems(noSpace)
 }
 
 // unpackBackup uses the k0s that's going to run the backup.

@@ -32,7 +32,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 	}
 	for _, h := range lb.Hosts {
 		checks = append(checks, func(ctx context.Context) error {
-			address, err := lb.RunningOther(ctx, h, cp)
+			address, err := lb.RunningOther(ctx, h, e.state.Identity())
 			if address.IsValid() {
 				return h.At(fmt.Errorf("it forwards to the controller %s, which still runs: power that one off. To rehearse a "+
 					"restore, use another load balancer", address))

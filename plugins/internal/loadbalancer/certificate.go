@@ -35,10 +35,10 @@ func (h *HAProxyMachine) readCertificate(ctx context.Context) error {
 	return nil
 }
 
-// checkCertificate finds out whether the certificate is valid for the cluster with this CA, and whether it expires soon.
-func (h *HAProxyMachine) checkCertificate(ca string) {
+// checkCertificate finds out whether the certificate is valid for the cluster, and whether it expires soon.
+func (h *HAProxyMachine) checkCertificate(isOurs func(ca string) bool) {
 	left := time.Until(h.expires)
-	h.certified = left > 0 && ca != "" && h.issuer == ca // a reinstalled cluster has a different CA
+	h.certified = left > 0 && isOurs(h.issuer) // a reinstalled cluster has a different CA
 	h.renew = h.certified && left < renewBefore
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -43,7 +44,7 @@ func TestPartlyWrittenCertificateIsInvalid(t *testing.T) {
 			t.Fatal(err)
 		}
 		h := balanced(t, w).Hosts[0]
-		if h.checkCertificate(fingerprint(t)); h.certified {
+		if h.checkCertificate(identity(t).HasCA); h.certified {
 			t.Errorf("interrupted before it wrote %s: the certificate counts as valid", cutOff)
 		}
 	}
@@ -60,7 +61,7 @@ func TestInterruptedRenewalStillReloadsHAProxy(t *testing.T) {
 			lb.Files["/etc/kubectl-ha/ca.crt"] = machinetest.CA
 			lb.Files["/etc/kubectl-ha/client.pem"] = machinetest.ClientCertificate(t, days)
 			balancer := balanced(t, w)
-			if balancer.Hosts[0].checkCertificate(fingerprint(t)); !balancer.Hosts[0].needsCertificate() {
+			if balancer.Hosts[0].checkCertificate(identity(t).HasCA); !balancer.Hosts[0].needsCertificate() {
 				t.Fatal("the certificate isn't renewed")
 			}
 			if err := IssueCertificate("", balancer, issue(t), fixed(true, server("cp1", "10.10.0.2"))).Run(t.Context()); err == nil {
@@ -97,9 +98,14 @@ func TestCheckCertificate(t *testing.T) {
 				w.Hosts["10.10.4.10"].Files["/etc/kubectl-ha/client.pem"] = c.client
 			}
 			h := balanced(t, w).Hosts[0]
-			if h.checkCertificate(fingerprint(t)); h.certified != c.certified || h.renew != c.renew {
+			if h.checkCertificate(identity(t).HasCA); h.certified != c.certified || h.renew != c.renew {
 				t.Errorf("certified %v, renew %v", h.certified, h.renew)
 			}
 		})
 	}
+}
+
+func identity(t *testing.T) health.Identity {
+	t.Helper()
+	return health.Identity{CAs: []string{fingerprint(t)}}
 }

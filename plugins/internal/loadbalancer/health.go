@@ -22,7 +22,7 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		state, err := lb.client(h, true).Current(ctx)
-		b := health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, h.Facts, h.At(err))}
+		b := health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, h.Facts, h.At(err)), Setup: h.setup()}
 		b.Service = cmp.Or(h.Facts.Services["haproxy"], "absent")
 		if err == nil {
 			b.Running = state.Running

@@ -59,7 +59,7 @@ type action = func(context.Context) error
 func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlane) {
 	findAddress(ctx, cp)
 	for _, h := range lb.Hosts {
-		h.checkCertificate(cp.CA())
+		h.checkCertificate(cp.HasCA)
 	}
 	base := unmanaged{cp, lb.Config}
 	switch {

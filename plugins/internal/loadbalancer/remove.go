@@ -1,16 +1,12 @@
 package loadbalancer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"path"
-	"slices"
 	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -20,37 +16,6 @@ import (
 
 // Where returns the name of the connection to the host, which may be unreachable.
 func (h *HAProxyMachine) Where() string { return h.Entry.Conn.String() }
-
-// CheckOwner returns an error for each host on which kubectl-ha's configuration is for another cluster. controllers are
-// all addresses of this cluster's controllers. ca is the fingerprint of its CA, or empty if that's unknown.
-func (lb *LoadBalancer) CheckOwner(ctx context.Context, controllers []netip.Addr, ca string) []error {
-	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
-		if err := unlessAbsent(err); err != nil {
-			return err
-		}
-		address := keepalived.Address(text)
-		if address.IsValid() && !config.SameAddress(address.String(), lb.Config.Address) {
-			return fmt.Errorf("%s assigns %s, which isn't this cluster's address: correct the cluster file",
-				keepalived.IncludedPath, address)
-		}
-		if _, found, err := haproxy.FindBlock(h.cfg); err != nil || found {
-			return cmp.Or(err, h.checkBlock(lb.Config.Name, controllers, ca))
-		}
-		loaded, err := LoadedConfig(ctx, h.Conn)
-		switch {
-		case err != nil:
-			return err
-		case loaded != "":
-			return fmt.Errorf("the kubectl-ha block is in %s, not in %s, so it may belong to another cluster: correct "+
-				"the cluster file", loaded, lb.Config.ConfigPath)
-		case h.issuer != "" && h.issuer != ca:
-			return fmt.Errorf("%s isn't this cluster's CA: correct the cluster file, or delete that file if no cluster "+
-				"uses it", haproxy.DefaultCAFile)
-		}
-		return nil
-	}))
-}
 
 // findBlockScript prints the files with the managed block that HAProxy's service has loaded.
 const findBlockScript = `pid=$(systemctl show -p MainPID haproxy 2>/dev/null || cat /run/haproxy.pid 2>/dev/null)
@@ -64,29 +29,6 @@ func LoadedConfig(ctx context.Context, conn machine.Conn) (string, error) {
 	out, err := conn.Output(ctx, shell.Script(findBlockScript), nil)
 	path, _, _ := strings.Cut(out, "\n")
 	return path, err
-}
-
-// checkBlock returns an error unless the managed block is for the cluster with these controllers and this CA. The CA
-// isn't enough, because a cluster that was restored from a backup of this one has it, too.
-func (h *HAProxyMachine) checkBlock(name string, controllers []netip.Addr, ca string) error {
-	const fix = "so it may belong to another cluster: correct the cluster file"
-	block := h.block()
-	if block == nil {
-		return errors.New("its kubectl-ha block can't be read, so it's unknown which cluster it's for: delete it manually")
-	}
-	servers := machine.Filter(block.Slots, haproxy.Slot.Used)
-	others := machine.Filter(servers, func(s haproxy.Slot) bool { return !slices.Contains(controllers, s.Address) })
-	certified := block.Spec.CAFile != "" && ca != "" && h.issuer != ""
-	switch {
-	case block.Spec.Name != name:
-		return fmt.Errorf("its kubectl-ha block is for the load balancer %q, not %q, %s", block.Spec.Name, name, fix)
-	case certified && h.issuer != ca:
-		return fmt.Errorf("its kubectl-ha block uses another CA, %s", fix)
-	case len(others) > 0 && (!certified || len(others) == len(servers)):
-		return fmt.Errorf("its kubectl-ha block has the server %s, which isn't one of the controllers, %s",
-			others[0].Address, fix)
-	}
-	return nil
 }
 
 // ReleaseAddress removes keepalived's configuration for the virtual address. The user's own instances keep running.

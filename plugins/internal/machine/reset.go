@@ -11,29 +11,27 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
 // ResetCommand returns a command that stops k0s on a host, and deletes its data. Users run it on their own machine.
 // Suggest it instead of `k0s reset`, which can delete the files of volumes. The entry is nil for a host that isn't in
 // the cluster file.
-func ResetCommand(entry *config.HostEntry) string { return scriptCommand(entry) }
+func ResetCommand(entry *config.HostEntry) string { return foldersOf(entry).ResetCommand() }
 
 // CleanCommand is like ResetCommand, but does the same as Reset. It also removes the host's backups, which contain the
 // CA's keys.
-func CleanCommand(entry *config.HostEntry) string { return scriptCommand(entry, "--all") }
+func CleanCommand(entry *config.HostEntry) string { return foldersOf(entry).ResetCommand("--all") }
 
-// scriptCommand leaves the host to the user, because the address of an unreachable host may now be another one's.
-func scriptCommand(entry *config.HostEntry, flags ...string) string {
-	words := append([]string{"kubectl", "ha-reset", "script"}, flags...)
-	if entry != nil && entry.DataDirOrDefault() != k0s.DefaultDataDir {
-		words = append(words, "--data-dir", entry.DataDir)
+func foldersOf(entry *config.HostEntry) k0s.Folders {
+	if entry == nil {
+		return k0s.Folders{}
 	}
-	if entry != nil && entry.KubeletRootDir != "" {
-		words = append(words, "--kubelet-root-dir", entry.KubeletRootDir)
+	folders := k0s.Folders{Kubelet: entry.KubeletRootDir}
+	if entry.DataDirOrDefault() != k0s.DefaultDataDir {
+		folders.Data = entry.DataDir
 	}
-	return shell.Join(words) + " | ssh HOST sudo sh"
+	return folders
 }
 
 // kubeletPort is a port that every Node listens on, in any distribution of Kubernetes.

@@ -88,7 +88,7 @@ func (op *Operation) checkKubeconfig(ctx context.Context) error {
 	if err != nil {
 		return cli.RetryIfDown(err)
 	}
-	if fingerprint != op.ControlPlane.CA() {
+	if !op.ControlPlane.HasCA(fingerprint) {
 		return cli.Refuse("%s and the kubeconfig belong to different clusters: choose the right one with "+
 			"--kubeconfig or --context, and check that this machine is in the right network",
 			op.ControlPlane.Seed.Conn.Name())

@@ -56,7 +56,7 @@ func (op *Operation) Observe(ctx context.Context) *health.Snapshot {
 	}
 
 	s.Selection, s.Objects, s.Admins = op.Options.Selection(), objects, op.admins(s.CA())
-	s.Endpoint.Balancers, s.Endpoint.Reach = balancers, machine.CauseOf(reach)
+	s.Address, s.Endpoint.Balancers, s.Endpoint.Reach = op.address(), balancers, machine.CauseOf(reach)
 	for i, b := range balancers {
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {
 			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"

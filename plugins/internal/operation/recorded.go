@@ -3,12 +3,11 @@ package operation
 import (
 	"errors"
 	"fmt"
-	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -69,28 +68,18 @@ func (o *Options) useRecordedFile() error {
 // CheckRecordedFile returns a cli.RefusedError if the cluster file comes from the kubeconfig, but the inspected
 // controllers aren't those of the kubeconfig's cluster. The check doesn't need the API.
 func (o *Options) CheckRecordedFile(cp *controlplane.ControlPlane) error {
-	wanted := o.recordedFor
-	members := slices.DeleteFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.CA == "" })
-	if wanted == nil || len(members) == 0 {
+	wanted, id := o.recordedFor, cp.Identity(cp.File.LoadBalancer)
+	if wanted == nil || !id.Exists() {
 		return nil
 	}
 	const remedy = "choose another context, or use -f FILE"
-	for _, m := range members {
-		if m.CA != wanted.ca {
-			return cli.Refuse("%s in %s and the kubeconfig belong to different clusters: %s", m.Conn.Name(), o.File,
-				remedy)
-		}
-	}
-	// A restored copy has the CA of its original, but another address.
-	servesAddress := func(m *controlplane.Controller) bool {
-		return config.SameAddress(m.Config.ExternalAddress(), wanted.host) ||
-			m.Config.CPLB() && config.SameAddress(m.Config.VirtualAddress(), wanted.host)
-	}
-	address, _ := netip.ParseAddr(wanted.host) // a name becomes the zero value, which no controller has
-	isController := !address.IsLoopback() && slices.Contains(cp.Addresses(), address.Unmap())
-	if !isController && !slices.ContainsFunc(members, servesAddress) {
+	switch id.Kubeconfig(wanted.ca, wanted.host) {
+	case health.Ours:
+		return nil
+	case health.Foreign:
+		return cli.Refuse("the controllers in %s and the kubeconfig belong to different clusters: %s", o.File, remedy)
+	default:
 		return cli.Refuse("the kubeconfig's server %s isn't an address of the cluster in %s, so one of them may be a "+
 			"restored copy: %s", wanted.host, o.File, remedy)
 	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -21,7 +22,7 @@ const settleInterval = time.Second
 // starting. It sets op.Snapshot, and chooses the seed.
 func (op *Operation) Settle(ctx context.Context) error {
 	cp := op.ControlPlane
-	if err := cmp.Or(ctx.Err(), cp.CheckCluster()); err != nil {
+	if err := cmp.Or(ctx.Err(), cli.Preflight(cp.Identity(cp.File.LoadBalancer).CheckOneCluster())); err != nil {
 		return err
 	}
 	op.observeControlPlane(ctx)
@@ -95,13 +96,18 @@ func (op *Operation) Reinspect(ctx context.Context) error {
 // State returns op.Snapshot with everything else that plans need.
 func (op *Operation) State(ctx context.Context) *health.Snapshot {
 	s, lb := *op.Snapshot, op.LoadBalancer
-	s.Controllers = slices.Clone(s.Controllers)
+	s.Controllers, s.Address = slices.Clone(s.Controllers), op.address()
 	s.Endpoint = &health.Endpoint{URL: lb.Config.APIServer(), Balancers: lb.Health(ctx)}
 	for _, m := range op.Workers {
 		s.Workers = append(s.Workers, m.ObservedWorker(s.Objects.Nodes, lb.Config))
 	}
 	op.ControlPlane.Complete(&s)
 	return &s
+}
+
+// address returns where the cluster file says that clients reach the control plane.
+func (op *Operation) address() health.Address {
+	return op.ControlPlane.AddressOf(cmp.Or(op.Options.Ignored, op.LoadBalancer.Config))
 }
 
 // Refresh replaces op.Snapshot with a new one.

@@ -177,17 +177,24 @@ func printRemaining(out io.Writer, remaining []string) {
 // indented returns a text as an item of a list.
 func indented(text string) string { return "  - " + strings.ReplaceAll(text, "\n", "\n    ") }
 
-// CheckWorkers returns the problems with k0s installations that already exist on the workers.
+// CheckWorkers is for commands without a plan. It returns an error for each worker that isn't one of this cluster.
 func CheckWorkers(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine) []error {
-	problems := machine.Problems(machine.Each(ctx, machine.Working(workers), cp.Parallel, cp.CheckServerOf))
+	id := cp.Identity(cp.File.LoadBalancer)
+	problems := ProbeWorkers(ctx, cp, id, workers)
+	for _, m := range machine.Working(workers) {
+		problems = append(problems, id.CheckWorkers(m.ObservedWorker(nil, cp.File.LoadBalancer))...)
+	}
+	return problems
+}
+
+// ProbeWorkers returns an error for each worker that runs a controller, or uses a restored copy of the control plane.
+func ProbeWorkers(ctx context.Context, cp *controlplane.ControlPlane, id health.Identity,
+	workers []*machine.Machine) []error {
+	problems := cp.CheckServers(ctx, id, machine.Working(workers))
 	for _, m := range machine.Working(workers) {
 		if m.Facts.Services[k0s.ControllerService] == "active" {
 			problems = append(problems, m.At(fmt.Errorf("k0s runs as a controller, not as a worker: correct the host's "+
 				"role, or reset it with `%s`", machine.ResetCommand(m.Entry))))
-		}
-		if !m.New && (!cp.Existed() || m.CA != "" && m.CA != cp.CA()) {
-			problems = append(problems, m.At(fmt.Errorf("it belongs to another cluster (%s): reset it with `%s`",
-				m.APIServer, machine.ResetCommand(m.Entry))))
 		}
 	}
 	return problems

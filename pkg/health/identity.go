@@ -1,0 +1,260 @@
+package health
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// Identity answers one question for all commands: is this host, backup or load balancer ours? The CA isn't enough for
+// that, because a cluster that was restored from a backup has the CA of its original. Only addresses tell the two apart.
+type Identity struct {
+	// CAs has the fingerprints of the cluster's CAs, the present one first. It's empty if no cluster exists.
+	CAs []string
+
+	address     Address
+	controllers []Controller
+	views       map[uint64]etcd.View
+}
+
+// Address is where the cluster file says that clients reach the control plane.
+type Address struct {
+	Host         string   // IP address or name; empty if it's unknown
+	Internal     bool     `json:",omitempty"` // k0s works without an externalAddress
+	Virtual      string   `json:",omitempty"` // that k0s's own load balancing assigns
+	Balancers    []string `json:",omitempty"` // own addresses of the HAProxy hosts
+	BalancerName string   `json:",omitempty"` // in HAProxy's managed block
+}
+
+// Ownership says how likely something is to belong to another cluster.
+type Ownership int
+
+// Kinds of ownership, the safest first.
+const (
+	Ours      Ownership = iota // it belongs to this cluster, or to none
+	Unproven                   // it may be ours. That's enough for a change, but not for a deletion
+	Elsewhere                  // it has our CA but another address, like a restored copy or its original
+	Foreign                    // it belongs to another cluster
+)
+
+// Verdict is the answer of an Identity.
+type Verdict struct {
+	Ownership Ownership
+	Reason    string // empty for Ours
+}
+
+func verdict(o Ownership, format string, args ...any) Verdict {
+	return Verdict{o, fmt.Sprintf(format, args...)}
+}
+
+// Identity returns the identity of the cluster that most controllers belong to.
+func (s *Snapshot) Identity() Identity {
+	id := Identity{address: s.Address, controllers: s.Controllers, views: s.Etcd.Views}
+	if ca := s.CA(); ca != "" {
+		id.CAs = []string{ca}
+	}
+	return id
+}
+
+// OfBackup returns the identity that the cluster in the file has if it's the one in a backup with this CA.
+func (id Identity) OfBackup(ca string) Identity {
+	id.CAs = []string{ca}
+	return id
+}
+
+// Exists reports whether a controller or a backup shows which cluster is ours.
+func (id Identity) Exists() bool { return len(id.CAs) > 0 }
+
+// HasCA reports whether a fingerprint is that of the cluster's present CA, or of a previous one.
+func (id Identity) HasCA(ca string) bool { return slices.Contains(id.CAs, ca) }
+
+// HasAddress reports whether an address is that of the control plane, of a load balancer, or of a reachable controller in
+// the cluster file. Behind NAT, a controller's address may not be on any of its interfaces.
+func (id Identity) HasAddress(address string) bool {
+	own := append([]string{id.address.Host}, id.address.Balancers...)
+	for _, c := range id.listed() {
+		own = append(own, c.Target)
+		for _, a := range c.Addresses {
+			own = append(own, a.String())
+		}
+	}
+	return slices.ContainsFunc(own, func(a string) bool { return ipaddr.Same(a, address) })
+}
+
+// HasController reports whether any controller has an address, even one that's unreachable or not in the cluster file.
+func (id Identity) HasController(address netip.Addr) bool {
+	return address.IsValid() && slices.ContainsFunc(id.controllers, func(c Controller) bool {
+		return c.Address == address || slices.Contains(c.Addresses, address) || ipaddr.Same(c.Target, address.String())
+	})
+}
+
+// listed returns the controllers in the cluster file whose cluster is known.
+func (id Identity) listed() []Controller {
+	return slices.DeleteFunc(slices.Clone(id.controllers), func(c Controller) bool { return !c.Listed || !c.Inspected() })
+}
+
+// Controller says whose a controller is. The reason ends with the fix.
+func (id Identity) Controller(c Controller) Verdict {
+	switch rival, found := id.rival(c); {
+	case c.CA == "":
+		return Verdict{}
+	case found:
+		return verdict(Foreign, "it belongs to a different cluster than %s: correct the cluster file", rival.ID)
+	case !id.HasCA(c.CA):
+		return verdict(Foreign, "it has another CA, so it belongs to another cluster: correct the cluster file")
+	}
+	return id.compareAddress(c)
+}
+
+// rival returns one of our controllers that's certain to be in another cluster than c. Either the CAs differ, or both the
+// addresses and the etcd clusters do.
+func (id Identity) rival(c Controller) (Controller, bool) {
+	hasOurCA := id.HasCA(c.CA)
+	if c.CA == "" || hasOurCA && id.compareAddress(c).Ownership == Ours {
+		return Controller{}, false
+	}
+	view, responds := id.views[c.MemberID]
+	for _, ours := range id.controllers {
+		ourView, weRespond := id.views[ours.MemberID]
+		split := responds && weRespond && view.Status.Cluster != ourView.Status.Cluster
+		if id.HasCA(ours.CA) && (!hasOurCA || split && id.compareAddress(ours).Ownership == Ours) {
+			return ours, true
+		}
+	}
+	return Controller{}, false
+}
+
+// compareAddress finds another cluster even if no other controller is reachable.
+func (id Identity) compareAddress(c Controller) Verdict {
+	switch a := id.address; {
+	case a.Virtual != "" && c.Configured && c.VirtualAddress != a.Virtual:
+		return verdict(Unproven, "%s doesn't have the virtual address %s, so it may belong to another cluster: correct "+
+			"the cluster file", k0s.ConfigPath, a.Virtual)
+	case a.Host == "" || a.Internal: // with k0s's own load balancing, externalAddress can be a DNS name
+	case c.ExternalAddress == "" && c.Configured && id.onlyOneIsReachable():
+		return verdict(Elsewhere, "it doesn't use the load balancer %s, and no other controller is reachable, so it may "+
+			"belong to another cluster: correct its entry, or use a cluster file with only this host", a.Host)
+	case c.ExternalAddress != "" && !id.HasAddress(c.ExternalAddress):
+		return verdict(Elsewhere, "%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to "+
+			"another cluster: correct one of them. To change the address, list the load balancer with the old one as a "+
+			"host", k0s.ConfigPath, c.ExternalAddress, a.Host)
+	}
+	return Verdict{}
+}
+
+// onlyOneIsReachable reports whether the cluster file has several controllers, of which only one is reachable.
+func (id Identity) onlyOneIsReachable() bool {
+	return len(id.listed()) == 1 &&
+		slices.ContainsFunc(id.controllers, func(c Controller) bool { return c.Listed && !c.Inspected() })
+}
+
+// CheckControllers returns an error for each of the controllers whose ownership is the refused one, or worse.
+func (id Identity) CheckControllers(refused Ownership, controllers ...Controller) []error {
+	var problems []error
+	for _, c := range controllers {
+		if v := id.Controller(c); v.Ownership >= refused {
+			problems = append(problems, fmt.Errorf("%s: %s", c.ID, v.Reason))
+		}
+	}
+	return problems
+}
+
+// CheckOneCluster returns an error for each controller in the cluster file that's in another cluster than most. The
+// error doesn't say which host is the wrong one, because most of the right ones may be unreachable.
+func (id Identity) CheckOneCluster() []error { return id.CheckControllers(Foreign, id.listed()...) }
+
+// Worker says whose a worker is. A worker that uses another address may still have that from before a restore, so
+// only the verdict on its server decides.
+func (id Identity) Worker(w Worker) Verdict {
+	ownership := Ours
+	switch {
+	case !w.Joined():
+		return Verdict{}
+	case !id.Exists() || w.CA != "" && !id.HasCA(w.CA):
+		ownership = Foreign
+	case w.CA == "" || !id.address.Internal && id.UsesOtherAddress(w):
+		ownership = Unproven
+	default:
+		return Verdict{}
+	}
+	return verdict(ownership, "it belongs to another cluster (%s)", w.Server)
+}
+
+// CheckWorkers returns an error for each of the workers that has joined another cluster.
+func (id Identity) CheckWorkers(workers ...Worker) []error {
+	var problems []error
+	for _, w := range workers {
+		if v := id.Worker(w); v.Ownership == Foreign {
+			problems = append(problems, fmt.Errorf("%s: %s: reset it with `%s`", w.ID, v.Reason, w.Folders.ResetCommand()))
+		}
+	}
+	return problems
+}
+
+// UsesOtherAddress reports whether a worker's kubelet connects to none of the cluster's addresses.
+func (id Identity) UsesOtherAddress(w Worker) bool {
+	host, _ := kube.ServerHost(w.Server)
+	return w.Joined() && !id.HasAddress(host)
+}
+
+// Server says whose an API server is, by the CA and the addresses in its certificate. k0s puts its controller's
+// address there.
+func (id Identity) Server(ca string, addresses []netip.Addr) Ownership {
+	switch {
+	case !id.HasCA(ca):
+		return Foreign
+	case slices.ContainsFunc(id.controllers, func(c Controller) bool { return slices.Contains(addresses, c.Address) }):
+		return Ours
+	}
+	return Elsewhere
+}
+
+// Kubeconfig says whose a kubeconfig is, by its CA and the host of its server. It only trusts what the controllers say
+// about their address, because the kubeconfig may have selected the cluster file.
+func (id Identity) Kubeconfig(ca, host string) Ownership {
+	address, _ := netip.ParseAddr(host) // a name becomes the zero value, which no controller has
+	servesHost := func(c Controller) bool {
+		return c.CA != "" && (ipaddr.Same(c.ExternalAddress, host) || c.Balances && ipaddr.Same(c.VirtualAddress, host))
+	}
+	switch {
+	case !id.HasCA(ca):
+		return Foreign
+	case !address.IsLoopback() && id.HasController(address.Unmap()), slices.ContainsFunc(id.listed(), servesHost):
+		return Ours
+	}
+	return Elsewhere
+}
+
+// Balancer says for which cluster kubectl-ha has configured a load balancer. The reason ends with the fix.
+func (id Identity) Balancer(setup BalancerSetup) Verdict {
+	const fix = "so it may belong to another cluster: correct the cluster file"
+	block := setup.Block
+	switch {
+	case setup.Unreadable:
+		return verdict(Unproven, "its kubectl-ha block can't be read, so it's unknown which cluster it's for: delete it "+
+			"manually")
+	case block == nil && setup.Issuer != "" && !id.HasCA(setup.Issuer):
+		return verdict(Unproven, "%s isn't this cluster's CA: correct the cluster file, or delete that file if no "+
+			"cluster uses it", haproxy.DefaultCAFile)
+	case block == nil:
+		return Verdict{}
+	}
+	others := slices.DeleteFunc(slices.Clone(block.Servers), id.HasController)
+	certified := block.UsesCA && id.Exists() && setup.Issuer != ""
+	switch name := id.address.BalancerName; {
+	case block.Name != name:
+		return verdict(Unproven, "its kubectl-ha block is for the load balancer %q, not %q, %s", block.Name, name, fix)
+	case certified && !id.HasCA(setup.Issuer):
+		return verdict(Foreign, "its kubectl-ha block uses another CA, %s", fix)
+	case len(others) > 0 && (!certified || len(others) == len(block.Servers)):
+		return verdict(Elsewhere, "its kubectl-ha block has the server %s, which isn't one of the controllers, %s",
+			others[0], fix)
+	}
+	return Verdict{}
+}

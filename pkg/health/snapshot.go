@@ -69,6 +69,7 @@ type Host struct {
 	Service          string        // state of k0s's or HAProxy's service, such as "active"
 	Disabled         bool          `json:",omitempty"` // k0s doesn't start at boot
 	NeedsReboot      bool          `json:",omitempty"`
+	HasBinary        bool          `json:",omitempty"` // of k0s
 	Version          string        // of k0s
 	Node             string        // name of its Node; empty if it has none
 	Folders          k0s.Folders   `json:",omitzero"` // in its entry

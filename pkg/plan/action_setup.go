@@ -46,19 +46,19 @@ func (a RunHooks) Describe() Description {
 }
 
 // InstallK0s installs the k0s binary on new hosts.
-type InstallK0s struct {
-	On
-	noEffect
-}
+type InstallK0s struct{ On }
 
 // Describe implements Action.
 func (a InstallK0s) Describe() Description {
 	return a.describe("install-k0s", "Install the k0s binary")
 }
 
+func (a InstallK0s) effect(p prediction) {
+	p.eachHost(a.Hosts, func(h *health.Host) { h.HasBinary = true })
+}
+
 // InstallPackages is like InstallK0s. At the same time, it installs the packages that load balancers lack.
 type InstallPackages struct {
-	noEffect
 	Hosts []Host // that get k0s
 }
 
@@ -66,6 +66,8 @@ type InstallPackages struct {
 func (a InstallPackages) Describe() Description {
 	return Description{ID: "install-k0s", Title: "Install k0s and packages", Hosts: a.Hosts}
 }
+
+func (a InstallPackages) effect(p prediction) { InstallK0s{On(a)}.effect(p) }
 
 // CreateCluster starts the first controller of a new cluster.
 type CreateCluster struct{ On }

@@ -153,7 +153,7 @@ func restoreStage(seed controller) Stage {
 }
 
 // resumeWithin is how long a rerun continues a restore that only has its last stage left. Later, the cluster is
-// probably in use, and the user expects the backup's data.
+// probably in use, and the user expects the backup's data. The backup of an interrupted reset counts just as long.
 const resumeWithin = time.Hour
 
 // restoredOn returns the controller on which an unfinished restore of this backup has put the data.

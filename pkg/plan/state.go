@@ -53,6 +53,16 @@ func unreachable(s *health.Snapshot) []controller {
 	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.SSH != nil })
 }
 
+// inspected is like reachable, for goals that only have to know which cluster a controller belongs to.
+func inspected(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.Inspected() })
+}
+
+// uninspected returns the other controllers in the cluster file.
+func uninspected(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && !c.Inspected() })
+}
+
 // except returns the controllers without one of them.
 func except(controllers []controller, left controller) []controller {
 	return filter(controllers, func(c controller) bool { return c.ID != left.ID })

@@ -1,5 +1,5 @@
-// Package hareset implements `kubectl ha-reset`. It removes a cluster from its hosts and load balancers. The steps are
-// in steps.go.
+// Package hareset implements `kubectl ha-reset`. It removes a cluster from its hosts and load balancers. The goal is
+// plan.Reset.
 package hareset
 
 import (

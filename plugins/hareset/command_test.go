@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
-func execute(args ...string) (string, error) {
+func run(args ...string) (string, error) {
 	command := New(genericiooptions.NewTestIOStreamsDiscard())
 	var out bytes.Buffer
 	command.SetOut(&out)
@@ -24,7 +24,7 @@ func execute(args ...string) (string, error) {
 }
 
 func TestHelp(t *testing.T) {
-	out, err := execute("--help")
+	out, err := run("--help")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,7 +45,7 @@ func TestInvalidCommandLines(t *testing.T) {
 		"a host":       {[]string{"-f", file, "cp1"}, cli.ExitUsage, `unexpected argument "cp1"`},
 		"another name": {[]string{"-f", file, "--delete-cluster=test"}, cli.ExitRefused, "is for the cluster prod"},
 	} {
-		if _, err := execute(c.args...); cli.ExitCode(err) != c.code || !strings.Contains(err.Error(), c.says) {
+		if _, err := run(c.args...); cli.ExitCode(err) != c.code || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: got %v, want %d, %s", name, err, c.code, c.says)
 		}
 	}

@@ -2,6 +2,7 @@ package hareset
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,9 +10,11 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
@@ -46,27 +49,44 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	r, problems := plan(ctx, op, o.SkipBackup, time.Now())
-	if err := op.Preflight(ctx, problems); err != nil {
-		return err
+	return o.reset(ctx, op)
+}
+
+// reset deletes the cluster on the hosts of an operation.
+func (o *Options) reset(ctx context.Context, op *operation.Operation) error {
+	backups, err := findBackups(ctx, op.ControlPlane)
+	if err != nil {
+		return op.Preflight(ctx, machine.Problems(err))
 	}
-	for _, text := range r.warnings() {
-		op.Settings.Report.Warn(text)
+	var confirmed bool
+	err = execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+		Goal: plan.Reset{Began: time.Now(), SkipBackup: o.SkipBackup, Backups: backups},
+		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
+			err := o.confirm(ctx, op, confirmer, p)
+			confirmed = err == nil
+			return err
+		},
+		Summary: o.summary,
+	})
+	if _, incomplete := errors.AsType[*plan.NotResetError](err); incomplete {
+		return &cli.UncheckedError{Err: err}
 	}
-	op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, machine.KubeletNames(r.hosts())...)
-	confirm := func(ctx context.Context, confirmer *cli.Confirmer) error {
-		if o.DeleteCluster != "" {
-			return nil
-		}
-		return op.Settings.Report.Prompt(func() error {
-			r.announce(confirmer.Out, op.LoadBalancer)
-			return confirmer.ConfirmName(ctx, fmt.Sprintf("Type %s to delete this cluster:", r.name), r.name,
-				"rerun with --delete-cluster="+shell.Word(r.name))
-		})
+	_, refused := errors.AsType[*cli.RefusedError](err)
+	if err != nil && confirmed && !refused && !errors.Is(err, host.ErrDisconnected) { // such an error has its own advice
+		return fmt.Errorf("%w\nTo continue, run the same command again", err)
 	}
-	err = op.Destroy(ctx, steps(op, r), confirm, func(result step.Result) { r.summary(o.Out, &o.Options, result) })
-	if err != nil || o.DryRun != "none" {
-		return err
+	return err
+}
+
+// confirm makes the user type the cluster's name, unless it's in --delete-cluster.
+func (o *Options) confirm(ctx context.Context, op *operation.Operation, confirmer *cli.Confirmer, p plan.Plan) error {
+	if o.DeleteCluster != "" {
+		return nil
 	}
-	return r.unfinished()
+	name := o.Cluster.Cluster.Name
+	return op.Settings.Report.Prompt(func() error {
+		announce(confirmer.Out, op, p)
+		return confirmer.ConfirmName(ctx, fmt.Sprintf("Type %s to delete this cluster:", name), name,
+			"rerun with --delete-cluster="+shell.Word(name))
+	})
 }

@@ -2,6 +2,7 @@ package hareset
 
 import (
 	"bytes"
+	"errors"
 	"net/netip"
 	"strings"
 	"testing"
@@ -14,9 +15,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step/steptest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
@@ -65,6 +69,26 @@ func (w *world) connect(t *testing.T) *operation.Operation {
 	t.Helper()
 	client, dynamic := kubetest.New()
 	return operationtest.New(t, w.World, w.etcd, &kube.Cluster{Client: client, Dynamic: dynamic})
+}
+
+// makePlan returns the checked plan, or the problems that prevent it.
+func makePlan(t *testing.T, op *operation.Operation) (plan.Plan, []error) {
+	t.Helper()
+	backups, err := findBackups(t.Context(), op.ControlPlane)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := loop.Plan(t.Context(), execute.New(op, execute.Inputs{}), plan.Reset{Began: time.Now(), Backups: backups})
+	if refused, found := errors.AsType[*cli.RefusedError](err); found {
+		return p, refused.Err.(interface{ Unwrap() []error }).Unwrap()
+	}
+	return p, machine.Problems(err)
+}
+
+// options returns the command's flags for an operation.
+func options(op *operation.Operation) *Options {
+	op.Options.File = "cluster.yaml"
+	return &Options{Options: *op.Options}
 }
 
 func TestPlanRefusesOtherClusters(t *testing.T) {
@@ -126,7 +150,7 @@ func TestPlanRefusesOtherClusters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			c.change(w)
-			_, problems := plan(t.Context(), w.connect(t), false, time.Now())
+			_, problems := makePlan(t, w.connect(t))
 			machinetest.ExpectProblems(t, problems, c.want...)
 		})
 	}
@@ -145,7 +169,7 @@ func TestPlanComparesTheVirtualAddress(t *testing.T) {
 		w := &world{machinetest.New(t, file+"    config: "+settings(own)), etcdtest.New(etcdtest.Member(1, "cp1", cp1))}
 		w.ControlPlane(cp1)
 		w.Hosts[cp1].Files[k0s.ConfigPath] = onHost
-		_, problems := plan(t.Context(), w.connect(t), false, time.Now())
+		_, problems := makePlan(t, w.connect(t))
 		machinetest.ExpectProblems(t, problems, want...)
 	}
 }
@@ -155,18 +179,35 @@ func TestUnreachableHostsAreNamed(t *testing.T) {
 	for _, address := range []string{cp3, w1, lb1} {
 		delete(w.Hosts, address)
 	}
-	r, problems := plan(t.Context(), w.connect(t), false, time.Now())
-	machinetest.ExpectProblems(t, problems)
-	machinetest.ExpectProblems(t, r.unreachable, lb1, cp3, w1)
-	if err := r.unfinished(); cli.ExitCode(err) != cli.ExitRetry || !strings.Contains(err.Error(), w1) {
-		t.Errorf("got %v", err)
+	op := w.connect(t)
+	o := options(op)
+	o.DeleteCluster, o.SkipBackup = "prod", true
+	err := o.reset(t.Context(), op)
+	if cli.ExitCode(err) != cli.ExitRetry || !strings.Contains(w.Hosts[cp1].Did(), "stop") {
+		t.Fatalf("got %v, after %s", err, w.Hosts[cp1].Did())
+	}
+	for _, address := range []string{cp3, w1, lb1} {
+		if !strings.Contains(err.Error(), address) {
+			t.Errorf("%s isn't in %v", address, err)
+		}
 	}
 }
 
-func TestPlanReadsTheConfigMap(t *testing.T) {
-	op := newWorld(t).connect(t)
-	saved := strings.NewReplacer("name: prod", "name: test", lb1, "10.10.4.11").Replace(machinetest.ClusterFile)
-	file := machinetest.New(t, saved).File
+func TestNothingChangesWithoutTheName(t *testing.T) {
+	w := newWorld(t)
+	op := w.connect(t)
+	op.Options.Yes = true
+	o := options(op)
+	o.SkipBackup = true
+	if err := o.reset(t.Context(), op); cli.ExitCode(err) != cli.ExitRefused || strings.Contains(w.Hosts[cp1].Did(), "stop") {
+		t.Errorf("got %v, after %s", err, w.Hosts[cp1].Did())
+	}
+}
+
+// saveFile writes a changed cluster file to the ConfigMap.
+func saveFile(t *testing.T, op *operation.Operation, from, to string) {
+	t.Helper()
+	file := machinetest.New(t, strings.Replace(machinetest.ClusterFile, from, to, 1)).File
 	text, err := config.Write(file.Portable(file.Cluster.Controllers(), ""))
 	if err != nil {
 		t.Fatal(err)
@@ -178,21 +219,29 @@ func TestPlanReadsTheConfigMap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, problems := plan(t.Context(), op, false, time.Now())
+}
+
+func TestPlanReadsTheConfigMap(t *testing.T) {
+	op := newWorld(t).connect(t)
+	saveFile(t, op, "name: prod", "name: test")
+	_, problems := makePlan(t, op)
 	machinetest.ExpectProblems(t, problems, `belongs to the cluster "test"`)
-	if got := r.warnings(); len(got) != 1 || !strings.Contains(got[0], "(10.10.4.11)") {
-		t.Errorf("got %q", got)
+
+	w := newWorld(t)
+	op = w.connect(t)
+	saveFile(t, op, lb1, "10.10.4.11")
+	_, problems = makePlan(t, op)
+	machinetest.ExpectProblems(t, problems)
+	if said := w.Said(); !strings.Contains(said, "(10.10.4.11)") {
+		t.Errorf("got %q", said)
 	}
 }
 
-func TestOrderAndOutput(t *testing.T) {
+func TestOutput(t *testing.T) {
 	op := newWorld(t).connect(t)
-	op.Options.File = "cluster.yaml"
-	r, _ := plan(t.Context(), op, false, time.Now())
-	steptest.Order(t, steps(op, r), "backup", "stop", "revoke-syncer", "release-address", "remove-block",
-		"remove-certificate", "reset-workers", "delete-backups", "reset", "uninstall")
+	p, _ := makePlan(t, op)
 	var out bytes.Buffer
-	r.announce(&out, op.LoadBalancer)
-	r.summary(&out, op.Options, step.Result{Changed: 1, Elapsed: time.Second})
+	announce(&out, op, p)
+	options(op).summary(&out, p, step.Result{Changed: 1, Elapsed: time.Second})
 	golden.Compare(t, "output", out.String())
 }

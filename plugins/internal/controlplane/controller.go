@@ -248,10 +248,3 @@ func (m *Controller) Removed(s etcd.State) bool {
 	})
 	return m.EtcdData && complete
 }
-
-// MembersWithout returns the etcd members that none of the controllers runs.
-func MembersWithout(members []etcd.Member, controllers []*Controller) []etcd.Member {
-	return machine.Filter(members, func(member etcd.Member) bool {
-		return !slices.ContainsFunc(controllers, func(m *Controller) bool { return m.Runs(member) })
-	})
-}

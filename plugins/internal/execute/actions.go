@@ -123,6 +123,28 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return replaceMarks(cp, e.machines(a.OutOfService))
 	case plan.RestartWorkers:
 		return restartWorkers(cp, e.found.restore.binaries, e.machines(a.Hosts))
+
+	// Deleting a cluster. The actions for load balancers are for all that are reachable.
+	case plan.TakeLastBackup:
+		return e.takeLastBackup(a)
+	case plan.StopHosts:
+		return stopHosts(s, e.machines(a.Hosts), lb.Config)
+	case plan.RevokeSyncer:
+		return syncerinstall.Revoke("", lb)
+	case plan.ReleaseAddress:
+		return loadbalancer.ReleaseAddress("", lb)
+	case plan.RemoveBlock:
+		return loadbalancer.RemoveBlock("", lb)
+	case plan.RemoveCheckCertificate:
+		return loadbalancer.RemoveFiles("", lb)
+	case plan.WipeWorkers:
+		return machine.Reset("", s, e.machines(a.Hosts))
+	case plan.DeleteHostBackups:
+		return deleteHostBackups(s, e.machines(a.Hosts))
+	case plan.WipeControllers:
+		return machine.Reset("", s, e.machines(a.Hosts))
+	case plan.UninstallK0s:
+		return uninstallK0s(s, e.machines(a.Hosts))
 	}
 	panic(fmt.Sprintf("no step for the action %T", action))
 }

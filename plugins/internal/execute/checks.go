@@ -58,7 +58,7 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 	problems := run(take(plan.SurvivorCanTakeOver))
 	problems = append(problems, machine.Problems(e.use(stage.Scope))...)
 	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...) // the others need their results
-	last := take(plan.SettingsMatch)
+	last := take(plan.SettingsMatch, plan.NothingStaysBehind)
 	if problems = append(problems, run(left)...); len(problems)+len(stage.Problems) > 0 {
 		return problems
 	}
@@ -118,6 +118,15 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.checkBalancersAcceptHosts(ctx)
 	case plan.HostsCanRejoin:
 		return e.checkHostsCanRejoin(ctx)
+	case plan.HostsCanBeReset:
+		return checkHostsCanBeReset(op.Hosts())
+	case plan.BalancerFilesAreOurs:
+		return lb.CheckOtherFiles(ctx)
+	case plan.ClusterHasItsName:
+		return checkClusterName(readConfigMap(ctx, cp), cp)
+	case plan.NothingStaysBehind:
+		e.warnOfRemains(ctx)
+		return nil
 	}
 	panic(fmt.Sprintf("no code for the check %q", c))
 }

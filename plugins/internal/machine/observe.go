@@ -19,7 +19,7 @@ func (m *Machine) Observed() health.Host {
 	h.Folders = foldersOf(m.Entry)
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
-		h.Disabled = slices.Contains(m.Facts.Disabled, m.ServiceName())
+		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
 	}
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()

@@ -312,31 +312,6 @@ func (op *Operation) Repair(ctx context.Context, steps []step.Step,
 	return err
 }
 
-// Destroy is like Run, for steps that stop the API for good. It can't hold the Lease, but the locks on the hosts keep
-// other commands and the syncer away.
-func (op *Operation) Destroy(ctx context.Context, steps []step.Step,
-	confirm func(context.Context, *cli.Confirmer) error, summary func(step.Result)) error {
-	if op.Options.DryRun == "client" {
-		return op.printPlan(ctx, steps)
-	}
-	if err := confirm(ctx, op.Options.Confirmer()); err != nil {
-		return err
-	}
-	if err := op.checkUndisturbed(ctx); err != nil { // hosts may have joined while the user was asked
-		return err
-	}
-	_, unlock, err := op.lock(ctx, noLease)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	result, err := step.Run(ctx, steps, op.Settings.Report)
-	if err != nil {
-		return fmt.Errorf("%w\nTo continue, run the same command again", err)
-	}
-	return op.end(result, summary)
-}
-
 // Record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors
 // don't matter.
 func (op *Operation) Record(ctx context.Context) {

@@ -73,7 +73,7 @@ type ForceNewCluster struct {
 func (a ForceNewCluster) Describe() Description {
 	var lost []Host
 	for _, m := range a.Lost {
-		lost = append(lost, Host{ID: m.String(), Name: m.Argument()})
+		lost = append(lost, asSubject(m)...)
 	}
 	return a.describe("isolate-member", "Make the survivor the only etcd member",
 		Consequence{DeletesData, "%s will become the only etcd member. Changes that it doesn't have are lost.", a.Hosts},

@@ -39,8 +39,8 @@ func withoutControllers(s *health.Snapshot) *health.Snapshot {
 	return After(s, WipeControllers{on(s.Controllers)})
 }
 
-// cutOff makes a controller unreachable.
-func cutOff(s *health.Snapshot, i int) *health.Snapshot {
+// withoutSSH makes a controller unreachable.
+func withoutSSH(s *health.Snapshot, i int) *health.Snapshot {
 	s = stoppedOn(s, i)
 	c := s.Controllers[i]
 	c.SSH = &health.Cause{Kind: health.Unreachable, Text: c.ID}
@@ -79,7 +79,7 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		"only backups are left":   {state: empty, backups: Backups{OnHosts: true}, want: refused},
 		"stopped":                 {state: stopped, want: refused},
 		"stopped, old backup":     {state: stopped, backups: old, want: refused},
-		"the data is unreachable": {state: cutOff(empty, 2), want: refused},
+		"the data is unreachable": {state: withoutSSH(empty, 2), want: refused},
 		"stopped, skipped":        {state: stopped, skip: true},
 		"running, skipped":        {state: running, skip: true},
 	} {
@@ -114,7 +114,7 @@ func TestResetKnowsItsWorkersByTheBackup(t *testing.T) {
 }
 
 func TestResetOnlyLeavesOutUnknownHosts(t *testing.T) {
-	s := cutOff(ownedCluster(t), 2)
+	s := withoutSSH(ownedCluster(t), 2)
 	failed := &health.Cause{Kind: health.Failed, Text: "a later question has failed"}
 	s.Controllers[1].SSH, s.Endpoint.Balancers[0].SSH = failed, failed
 	p := Make(s, Reset{})

@@ -98,14 +98,18 @@ func balancersOutOfService(s *health.Snapshot) []error {
 }
 
 // checkOwnership refuses to add hosts to another cluster than the one in the file, and to start hosts of such a cluster.
-// A voter with another address than the seed only has a wrong setting.
 func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller, workers []worker) {
-	id := s.Identity()
-	stage.refuse(id.CheckControllers(health.Elsewhere, filter(controllers, func(c controller) bool {
+	stage.checkControllers(s, controllers)
+	stage.refuse(s.Identity().CheckWorkers(workers...)...)
+	stage.Checks = append(stage.Checks, WorkersUseOurServers)
+}
+
+// checkControllers refuses if the seed, or a controller with data, has another cluster's address. A voter whose address
+// differs from the seed's only has a wrong setting.
+func (stage *Stage) checkControllers(s *health.Snapshot, controllers []controller) {
+	stage.refuse(s.Identity().CheckControllers(health.Elsewhere, filter(controllers, func(c controller) bool {
 		return c.ID == stage.Scope.Seed.ID || hasData(c) && !isVoter(c, s.Etcd.Members)
 	})...)...)
-	stage.refuse(id.CheckWorkers(workers...)...)
-	stage.Checks = append(stage.Checks, WorkersUseOurServers)
 }
 
 // isNew reports whether a controller belongs to no cluster.

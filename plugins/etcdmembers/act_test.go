@@ -11,6 +11,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
@@ -238,6 +240,42 @@ func TestFindRequiresAUniqueMember(t *testing.T) {
 	} {
 		if m, err := find(members, argument); m.ID != want || (err == nil) != (want != 0) {
 			t.Errorf("%q: got %v, %v", argument, m, err)
+		}
+	}
+}
+
+// TestChangesAfterThePrompt changes the cluster between the first plan and the lock.
+func TestChangesAfterThePrompt(t *testing.T) {
+	for name, k := range map[string]struct {
+		meanwhile func(*fakeCluster, *connection)
+		code      int
+		calls     string
+	}{
+		"another member fails": {func(c *fakeCluster, _ *connection) { c.Silent[0xb2] = true }, cli.ExitRefused, ""},
+		"all members fail": {func(c *fakeCluster, _ *connection) {
+			c.Silent[0xa1], c.Silent[0xb2], c.Silent[0xc3] = true, true, true
+		}, cli.ExitRefused, ""},
+		"an upgrade begins": {func(c *fakeCluster, conn *connection) {
+			c.upgrade = "Schedulable"
+			conn.api = c.api()
+		}, cli.ExitRefused, ""},
+		"the member is gone": {func(c *fakeCluster, _ *connection) { c.Drop(0xc3) }, cli.ExitDone, ""},
+		"the member becomes the leader": {func(c *fakeCluster, _ *connection) { c.Leader = 0xc3 }, cli.ExitDone,
+			"c3 hands over to a1, a1 removes c3"},
+	} {
+		c := newCluster(t)
+		conn, state, err := c.o.connectToMembers(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		e, goal := &executor{conn: conn, state: state}, plan.NoMember{Member: 0xc3}
+		p, err := loop.Plan(t.Context(), e, goal)
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.meanwhile(c, conn)
+		if err = loop.Apply(t.Context(), e, goal, p); cli.ExitCode(err) != k.code || c.Did() != k.calls {
+			t.Errorf("%s: got %v, after the changes %q", name, err, c.Did())
 		}
 	}
 }

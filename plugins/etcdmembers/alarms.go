@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
 func newAlarms(o *Options) *cobra.Command {
@@ -55,37 +55,12 @@ func (o *Options) disarm(ctx context.Context) error {
 		return err
 	}
 	defer conn.close()
-	alarms := c.Etcd.AlarmTexts()
-	if len(alarms) == 0 {
-		fmt.Fprintln(o.Out, "No alarms.")
-		return nil
-	}
-	return o.perform(ctx, conn, c, action{
-		name:     "disarm " + strings.Join(alarms, ", "),
-		check:    func(c clusterState) error { return etcd.CanDisarm(c.Etcd) },
-		question: fmt.Sprintf("Disarm %s?", strings.Join(alarms, ", ")),
-		plan: func(c clusterState) []string {
-			var steps []string
-			for _, alarm := range c.Etcd.AlarmTexts() {
-				steps = append(steps, "disarm "+alarm)
-			}
-			return steps
-		},
-		done: fmt.Sprintf("Disarmed %s.\n", strings.Join(alarms, ", ")),
-		run: func(ctx context.Context, c clusterState) error {
-			by, found := etcd.Successor(c.Etcd)
-			if leader, known := c.Etcd.Member(c.Etcd.Leader()); known && c.through(leader) != nil {
-				by, found = leader, true
-			}
-			if !found {
-				return errors.New("disarming the alarms: no voter is healthy: start k0s on the controllers first")
-			}
-			for _, a := range c.Etcd.Alarms() {
-				if err := c.through(by).Disarm(ctx, a); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
+	alarms := strings.Join(c.Etcd.AlarmTexts(), ", ")
+	return o.perform(ctx, conn, c, change{
+		goal:     plan.NoAlarms{},
+		name:     "disarm " + alarms,
+		question: fmt.Sprintf("Disarm %s?", alarms),
+		done:     fmt.Sprintf("Disarmed %s.\n", alarms),
+		needless: "No alarms.\n",
 	})
 }

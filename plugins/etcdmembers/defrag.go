@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
@@ -43,70 +44,52 @@ func (o *Options) defrag(ctx context.Context) error {
 			return err
 		}
 	}
-	return o.perform(ctx, conn, c, action{
-		name:  "defragment etcd",
-		check: func(c clusterState) error { return etcd.CanDefragment(c.Etcd) },
+	return o.perform(ctx, conn, c, change{
+		goal: plan.OnlineDefrag{},
+		name: "defragment etcd",
 		question: fmt.Sprintf("A member doesn't respond while it's being defragmented. Defragment %s, one after another?",
 			cli.Count(len(c.Etcd.Members), "member")),
-		plan: func(c clusterState) []string {
-			var steps []string
-			if c.Etcd.Full() {
-				steps = append(steps, "delete the history of all keys, because the API server can't while etcd is full")
-			}
-			return append(steps, defragPlan(c.Etcd)...)
-		},
-		run: func(ctx context.Context, c clusterState) error {
-			members := etcd.DefragmentOrder(c.Etcd)
-			if c.Etcd.Full() {
-				if err := c.through(members[0]).Compact(ctx); err != nil {
-					return err
-				}
-			}
-			for _, m := range members {
-				var err error
-				if c, err = o.defragOne(ctx, conn, c, m); err != nil {
-					return err
-				}
-			}
-			return nil
-		},
 	})
 }
 
 func defragPlan(s etcd.State) []string {
 	var lines []string
 	for _, m := range etcd.DefragmentOrder(s) {
-		status := s.Views[m.ID].Status
-		lines = append(lines, fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse)))
+		lines = append(lines, defragLine(s, m))
 	}
 	return lines
+}
+
+func defragLine(s etcd.State, m etcd.Member) string {
+	status := s.Views[m.ID].Status
+	return fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse))
 }
 
 // recoveryTimeout is how long the cluster may take to become healthy after a member was defragmented.
 const recoveryTimeout = 30 * time.Second
 
-// defragOne defragments a member and waits until all members are healthy again. It returns their new state.
-func (o *Options) defragOne(ctx context.Context, conn *connection, c clusterState,
-	m etcd.Member) (clusterState, error) {
+// defragment defragments a member, and waits until all members are healthy again. It updates the state.
+func (e *executor) defragment(ctx context.Context, m etcd.Member) error {
+	c := &e.state
 	before := c.Etcd.Views[m.ID].Status.DBSize
 	start := time.Now()
 	if err := c.through(m).Defragment(ctx); err != nil {
-		return c, fmt.Errorf("%s: %w", m, err)
+		return fmt.Errorf("%s: %w", m, err)
 	}
 	took := time.Since(start)
 	waiting, cancel := context.WithTimeoutCause(ctx, recoveryTimeout, fmt.Errorf("timed out after %s", recoveryTimeout))
 	defer cancel()
 	err := kube.Wait(waiting, 200*time.Millisecond, func(ctx context.Context) error {
-		c.Etcd, c.clients = conn.cp.Poll(ctx)
+		c.Etcd, c.clients = e.conn.cp.Poll(ctx)
 		return etcd.CanDefragment(c.Etcd)
 	})
 	if ctx.Err() != nil {
-		return c, ctx.Err()
+		return ctx.Err()
 	}
 	if err != nil {
-		return c, cli.Refuse("stopped after defragmenting %s, because etcd isn't healthy: %w", m, err)
+		return cli.Refuse("stopped after defragmenting %s, because etcd isn't healthy: %w", m, err)
 	}
-	fmt.Fprintf(o.Out, "Defragmented %s in %s: %s before, %s now\n", m, took.Round(time.Millisecond), sizeText(before),
+	fmt.Fprintf(e.out, "Defragmented %s in %s: %s before, %s now\n", m, took.Round(time.Millisecond), sizeText(before),
 		sizeText(c.Etcd.Views[m.ID].Status.DBSize))
-	return c, nil
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
@@ -42,10 +43,6 @@ func (o *Options) moveLeader(ctx context.Context, argument string) error {
 		if to, err = find(c.Etcd.Members, argument); err != nil {
 			return err
 		}
-		if to.ID == c.Etcd.Leader() {
-			fmt.Fprintf(o.Out, "%s is already the leader.\n", to)
-			return nil
-		}
 	} else {
 		var found bool
 		if to, found = etcd.Successor(c.Etcd); !found {
@@ -54,19 +51,11 @@ func (o *Options) moveLeader(ctx context.Context, argument string) error {
 		}
 	}
 	from, _ := c.Etcd.Member(c.Etcd.Leader())
-	return o.perform(ctx, conn, c, action{
+	return o.perform(ctx, conn, c, change{
+		goal:     plan.Leader{Member: to.ID},
 		name:     "transfer leadership to " + to.String(),
-		check:    func(c clusterState) error { return etcd.CanMoveLeader(c.Etcd, to.ID) },
 		question: fmt.Sprintf("Transfer leadership from %s to %s?", from, to),
-		plan:     func(clusterState) []string { return []string{transferStep(from, to)} },
 		done:     fmt.Sprintf("%s is now the leader.\n", to),
-		run: func(ctx context.Context, c clusterState) error {
-			leader, _ := c.Etcd.Member(c.Etcd.Leader())
-			return c.through(leader).MoveLeader(ctx, to)
-		},
+		needless: fmt.Sprintf("%s is already the leader.\n", to),
 	})
-}
-
-func transferStep(from, to etcd.Member) string {
-	return fmt.Sprintf("transfer leadership from %s to %s", from, to)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
 func newPromote(o *Options) *cobra.Command {
@@ -41,27 +42,13 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	if err != nil {
 		return err
 	}
-	if !m.Learner {
-		fmt.Fprintf(o.Out, "%s is already a voter.\n", m)
-		return nil
-	}
 	voters := etcd.Voters(c.Etcd.Members) + 1
-	return o.perform(ctx, conn, c, action{
-		name:  "promote " + m.String(),
-		check: func(c clusterState) error { return etcd.CanPromote(c.Etcd, m.ID) },
+	return o.perform(ctx, conn, c, change{
+		goal: plan.Voter{Member: m.ID},
+		name: "promote " + m.String(),
 		question: fmt.Sprintf("With %d voters, etcd %s. Promote %s?", voters,
 			health.Tolerates(etcd.Tolerates(voters), false), m),
-		changesMembership: true,
-		plan: func(clusterState) []string {
-			return []string{"promote " + m.String() + ", if it has caught up with the leader"}
-		},
-		done: fmt.Sprintf("Promoted %s. It's now a voter.\n", m),
-		run: func(ctx context.Context, c clusterState) error {
-			leader, _ := c.Etcd.Member(c.Etcd.Leader())
-			if c.through(leader) == nil { // only the leader knows whether the learner has caught up
-				return fmt.Errorf("promoting %s: the leader doesn't respond: try again in a few seconds", m)
-			}
-			return c.through(leader).Promote(ctx, m)
-		},
+		done:     fmt.Sprintf("Promoted %s. It's now a voter.\n", m),
+		needless: fmt.Sprintf("%s is already a voter.\n", m),
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -44,32 +44,24 @@ func (o *Options) remove(ctx context.Context, argument string) error {
 	}
 	defer conn.close()
 	m, err := find(c.Etcd.Members, argument)
+	needless := fmt.Sprintf("etcd has no member %s. Nothing changed.\n", argument)
 	if errors.Is(err, errNoMember) && wasMember(c.Objects.EtcdMembers, argument) {
-		fmt.Fprintf(o.Out, "etcd has no member %s. Nothing changed.\n", argument)
+		fmt.Fprint(o.Out, needless)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	note := ""
-	if c.through(m) != nil {
-		note = fmt.Sprintf("warning: %s is running, and this only removes it from etcd. To remove the whole "+
-			"controller, run instead:\n"+
-			"  %s", m, shell.Join(c.Selection.Command("ha-eject", m.Argument())))
-	}
 	done := fmt.Sprintf("Removed %s from etcd.\n", m)
 	if name := objectOf(c.Objects.EtcdMembers, m); name != "" {
 		done += fmt.Sprintf("If its host no longer exists, also run: kubectl delete etcdmember %s\n", name)
 	}
-	return o.perform(ctx, conn, c, action{
-		name:              "remove " + m.String(),
-		check:             func(c clusterState) error { return etcd.CanRemove(c.Etcd, m.ID) },
-		question:          removeQuestion(c.Etcd, m),
-		note:              note,
-		changesMembership: true,
-		plan:              func(c clusterState) []string { return removalSteps(c, m) },
-		done:              done,
-		run:               func(ctx context.Context, c clusterState) error { return removeMember(ctx, c, m) },
+	return o.perform(ctx, conn, c, change{
+		goal:     plan.NoMember{Member: m.ID},
+		name:     "remove " + m.String(),
+		question: removeQuestion(c.Etcd, m),
+		done:     done,
+		needless: needless,
 	})
 }
 
@@ -92,48 +84,14 @@ func removeQuestion(s etcd.State, m etcd.Member) string {
 		health.Tolerates(etcd.Tolerates(left), false), m)
 }
 
-// remover returns the member that receives the request to remove m: the leader, or its successor if m is the leader. In
-// that case, transfers says that leadership has to be transferred first, which avoids an election.
-func remover(c clusterState, m etcd.Member) (by etcd.Member, transfers, found bool) {
-	if c.Etcd.Leader() == m.ID {
-		by, found = etcd.Successor(c.Etcd, m.ID)
-		return by, found && c.through(m) != nil, found && c.through(by) != nil
-	}
-	if by, found = c.Etcd.Member(c.Etcd.Leader()); !found {
-		by, found = etcd.Successor(c.Etcd, m.ID)
-	}
-	return by, false, found && c.through(by) != nil
-}
-
-func removalSteps(c clusterState, m etcd.Member) []string {
-	var steps []string
-	by, transfers, _ := remover(c, m)
-	if transfers {
-		steps = append(steps, transferStep(m, by))
-	}
-	return append(steps, fmt.Sprintf("remove %s through %s", m, by))
-}
-
-func removeMember(ctx context.Context, c clusterState, m etcd.Member) error {
-	by, transfers, found := remover(c, m)
-	if transfers {
-		if err := c.through(m).MoveLeader(ctx, by); err != nil {
-			return err
-		}
-	}
-	if !found {
-		return fmt.Errorf("removing %s: no other member responds: start k0s on another controller first", m)
-	}
-	if err := c.through(by).Remove(ctx, m); err != nil {
-		return err
-	}
-	return awaitRemoval(ctx, c.through(by), m)
-}
-
 // removalTimeout is how long the remaining members may take to agree on the removal.
 const removalTimeout = 10 * time.Second
 
-func awaitRemoval(ctx context.Context, c controlplane.Etcd, m etcd.Member) error {
+// removeMember removes a member through another one, and waits until etcd no longer lists it.
+func removeMember(ctx context.Context, c controlplane.Etcd, m etcd.Member) error {
+	if err := c.Remove(ctx, m); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeoutCause(ctx, removalTimeout, fmt.Errorf("timed out after %s", removalTimeout))
 	defer cancel()
 	err := kube.Wait(ctx, 100*time.Millisecond, func(ctx context.Context) error {

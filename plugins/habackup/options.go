@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"os"
 	"time"
 
@@ -87,11 +88,28 @@ func (o *Options) save(ctx context.Context, op *operation.Operation, path string
 	b := &backup.Download{
 		Cluster: op.ControlPlane.File.Cluster.Name, From: source, Path: path, Stdout: report.Unfiltered(o.Out),
 	}
-	return op.RunReadOnly(ctx, []step.Step{b.Step("Take a backup", op.Settings)}, func(result step.Result) {
+	return read(ctx, op, b.Step("Take a backup", op.Settings), func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut
 		}
 		summary(out, b, result, o.WithClusterFlags(commandName+" verify "+shell.Word(path)))
 	})
+}
+
+// read runs a step that changes nothing on the hosts. It needs no plan and no lock, so it also works without a quorum,
+// and while another command runs. With --dry-run, it only prints the step.
+func read(ctx context.Context, op *operation.Operation, s step.Step, summary func(step.Result)) error {
+	if op.Options.DryRun == "client" {
+		planned, err := step.Plan(ctx, []step.Step{s})
+		if err != nil {
+			return err
+		}
+		return op.PrintPlanned(planned)
+	}
+	result, err := step.Run(ctx, []step.Step{s}, op.Settings.Report)
+	if err != nil {
+		return err
+	}
+	return op.Finish(result, func(_ io.Writer, result step.Result) { summary(result) })
 }

@@ -13,9 +13,10 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -100,27 +101,23 @@ func (o *scheduleOptions) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Preflight(ctx, append(op.ControlPlane.CheckHosts(o.Ignored), checkControllers(op)...)); err != nil {
-		return err
-	}
 	existing, err := op.ControlPlane.BackupSchedule(ctx)
 	if err != nil {
 		return err
 	}
 	wanted := o.schedule(existing)
-	steps := []step.Step{
-		controlplane.ScheduleBackups("Install the backup timer", op.ControlPlane, &wanted),
-		controlplane.TakeBackups("Take a backup on each controller", op.ControlPlane, wanted),
-	}
-	return op.Run(ctx, steps, nil, func(out io.Writer, result step.Result) {
-		fmt.Fprintf(out, "%s.\n", result)
-		fmt.Fprintf(out, "Each controller takes a backup every %dh. The backups are in %s on the controller.\n",
-			int(wanted.Every.Hours()), k0s.BackupDir)
-		if wanted.Copy == "" {
-			fmt.Fprintln(out, "A controller can fail together with its backups. To copy them to another machine, use "+
-				"--copy-command.")
-		}
-		fmt.Fprintf(out, "To check the backups, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
+	return execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+		Goal: plan.Schedule{Wanted: wanted},
+		Summary: func(out io.Writer, _ plan.Plan, result step.Result) {
+			fmt.Fprintf(out, "%s.\n", result)
+			fmt.Fprintf(out, "Each controller takes a backup every %dh. The backups are in %s on the controller.\n",
+				int(wanted.Every.Hours()), k0s.BackupDir)
+			if wanted.Copy == "" {
+				fmt.Fprintln(out, "A controller can fail together with its backups. To copy them to another machine, use "+
+					"--copy-command.")
+			}
+			fmt.Fprintf(out, "To check the backups, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
+		},
 	})
 }
 
@@ -141,19 +138,4 @@ func (o *scheduleOptions) schedule(existing *k0s.BackupSchedule) k0s.BackupSched
 		s.Copy = existing.Copy
 	}
 	return s
-}
-
-// checkControllers returns the reasons why backups can't be scheduled on all controllers.
-func checkControllers(op *operation.Operation) []error {
-	problems := op.Problems()
-	for _, m := range op.ControlPlane.Controllers() {
-		switch {
-		case m.Facts.InitSystem != "systemd":
-			problems = append(problems, m.At(errors.New("scheduled backups need systemd: schedule "+
-				"`kubectl ha-backup` on another machine instead")))
-		case !m.Running():
-			problems = append(problems, m.At(errors.New("k0s isn't running: start it with `k0s start`")))
-		}
-	}
-	return problems
 }

@@ -9,9 +9,10 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
@@ -40,12 +41,11 @@ func (o *unscheduleOptions) Run(ctx context.Context) error {
 		return err
 	}
 	defer op.Close()
-	if err := op.Preflight(ctx, append(op.Problems(), op.ControlPlane.CheckHosts(o.Ignored)...)); err != nil {
-		return err
-	}
-	steps := []step.Step{controlplane.UnscheduleBackups("Remove the backup timer", op.ControlPlane)}
-	return op.Run(ctx, steps, nil, func(out io.Writer, result step.Result) {
-		fmt.Fprintf(out, "%s.\nExisting backups stay in %s on each controller. They contain the cluster's keys, so "+
-			"delete them when you no longer need them.\n", result, k0s.BackupDir)
+	return execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+		Goal: plan.Unschedule{},
+		Summary: func(out io.Writer, _ plan.Plan, result step.Result) {
+			fmt.Fprintf(out, "%s.\nExisting backups stay in %s on each controller. They contain the cluster's keys, so "+
+				"delete them when you no longer need them.\n", result, k0s.BackupDir)
+		},
 	})
 }

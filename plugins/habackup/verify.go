@@ -80,7 +80,7 @@ func (o *verifyOptions) Run(ctx context.Context) error {
 		return err
 	}
 	var counts []kube.Count
-	return op.RunReadOnly(ctx, []step.Step{{
+	return read(ctx, op, step.Step{
 		ID: "verify-backup", Title: "Start the backup and read it", ReadOnly: true,
 		Detail: func(context.Context) ([]string, error) {
 			return []string{m.Name() + ": run etcd and an API server with a temporary copy"}, nil
@@ -90,7 +90,7 @@ func (o *verifyOptions) Run(ctx context.Context) error {
 			counts, err = file.Try(ctx, op.Settings, m.Machine, file.Encryption())
 			return err
 		},
-	}}, func(step.Result) {
+	}, func(step.Result) {
 		fmt.Fprint(o.Out, file.Origin())
 		backup.PrintCounts(o.Out, []string{"OBJECTS"}, counts)
 		fmt.Fprintf(o.Out, "Verified %s: it starts with k0s %s on %s, and every Secret is readable.\n", file.Name,

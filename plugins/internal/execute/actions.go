@@ -145,6 +145,14 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return machine.Reset("", s, e.machines(a.Hosts))
 	case plan.UninstallK0s:
 		return uninstallK0s(s, e.machines(a.Hosts))
+
+	// Scheduling backups.
+	case plan.InstallBackupTimer:
+		return controlplane.ScheduleBackups("", cp, &a.Schedule)
+	case plan.TakeScheduledBackup:
+		return controlplane.TakeBackups("", cp, a.Schedule)
+	case plan.RemoveBackupTimer:
+		return controlplane.UnscheduleBackups("", cp)
 	}
 	panic(fmt.Sprintf("no step for the action %T", action))
 }

@@ -21,7 +21,10 @@ func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step
 	}
 	skipped = e.steps(stage.Actions)
 	questions := []func() error{func() error { return op.CheckUnlocked(ctx) }}
-	checks := op.Health()
+	var checks []operation.Check
+	if !op.Options.ControllersOnly { // otherwise, the load balancer is unknown, and the plan doesn't verify the cluster
+		checks = op.Health()
+	}
 	for i, c := range checks {
 		questions = append(questions, func() error {
 			text, err := c.Run(ctx)

@@ -322,19 +322,6 @@ func (op *Operation) Record(ctx context.Context) {
 	}
 }
 
-// RunReadOnly runs steps that change nothing on the hosts. It needs no lock, so it also works without a quorum, and
-// while another command runs. With --dry-run, it only prints the steps.
-func (op *Operation) RunReadOnly(ctx context.Context, steps []step.Step, summary func(step.Result)) error {
-	if op.Options.DryRun == "client" {
-		return op.printPlan(ctx, steps)
-	}
-	result, err := step.Run(ctx, steps, op.Settings.Report)
-	if err != nil {
-		return err
-	}
-	return op.end(result, summary)
-}
-
 // end ends the progress output and prints the summary.
 func (op *Operation) end(result step.Result, summary func(step.Result)) error {
 	if err := op.Settings.Report.Close(); err != nil {

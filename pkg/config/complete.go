@@ -260,7 +260,8 @@ func (h *HAProxyEntry) ownAddress() string {
 	if address := h.Address(); address != "" {
 		return address
 	}
-	if address := ipaddr.Canonical(h.Conn.Address()); IsHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
+	address := ipaddr.Canonical(h.Conn.Address())
+	if IsHostName(address) && !looksLikeIPv4(address) && address != "localhost" {
 		return address
 	}
 	return ""

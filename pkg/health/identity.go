@@ -13,7 +13,8 @@ import (
 )
 
 // Identity answers one question for all commands: is this host, backup or load balancer ours? The CA isn't enough for
-// that, because a cluster that was restored from a backup has the CA of its original. Only addresses tell the two apart.
+// that, because a cluster that was restored from a backup has the CA of its original. Only addresses tell the two
+// apart.
 type Identity struct {
 	// CAs has the fingerprints of the cluster's CAs, the present one first. It's empty if no cluster exists.
 	CAs []string
@@ -74,8 +75,8 @@ func (id Identity) Exists() bool { return len(id.CAs) > 0 }
 // HasCA reports whether a fingerprint is that of the cluster's present CA, or of a previous one.
 func (id Identity) HasCA(ca string) bool { return slices.Contains(id.CAs, ca) }
 
-// HasAddress reports whether an address is that of the control plane, of a load balancer, or of a reachable controller in
-// the cluster file. Behind NAT, a controller's address may not be on any of its interfaces.
+// HasAddress reports whether an address is that of the control plane, of a load balancer, or of a reachable controller
+// in the cluster file. Behind NAT, a controller's address may not be on any of its interfaces.
 func (id Identity) HasAddress(address string) bool {
 	own := append([]string{id.address.Host}, id.address.Balancers...)
 	for _, c := range id.listed() {
@@ -96,7 +97,8 @@ func (id Identity) HasController(address netip.Addr) bool {
 
 // listed returns the controllers in the cluster file whose cluster is known.
 func (id Identity) listed() []Controller {
-	return slices.DeleteFunc(slices.Clone(id.controllers), func(c Controller) bool { return !c.Listed || !c.Inspected() })
+	isUnknown := func(c Controller) bool { return !c.Listed || !c.Inspected() }
+	return slices.DeleteFunc(slices.Clone(id.controllers), isUnknown)
 }
 
 // Controller says whose a controller is. The reason ends with the fix.
@@ -112,8 +114,8 @@ func (id Identity) Controller(c Controller) Verdict {
 	return id.compareAddress(c)
 }
 
-// rival returns one of our controllers that's certain to be in another cluster than c. Either the CAs differ, or both the
-// addresses and the etcd clusters do.
+// rival returns one of our controllers that's certain to be in another cluster than c. Either the CAs differ, or both
+// the addresses and the etcd clusters do.
 func (id Identity) rival(c Controller) (Controller, bool) {
 	hasOurCA := id.HasCA(c.CA)
 	if c.CA == "" || hasOurCA && id.compareAddress(c).Ownership == Ours {
@@ -172,7 +174,7 @@ func (id Identity) CheckOneCluster() []error { return id.CheckControllers(Foreig
 // Worker says whose a worker is. A worker that uses another address may still have that from before a restore, so
 // only the verdict on its server decides.
 func (id Identity) Worker(w Worker) Verdict {
-	ownership := Ours
+	var ownership Ownership
 	switch {
 	case !w.Joined():
 		return Verdict{}

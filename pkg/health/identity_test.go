@@ -128,7 +128,8 @@ func TestWhoseBalancer(t *testing.T) {
 	s := identified(t)
 	ca, ours, other := s.CA(), s.Controllers[0].Address, netip.MustParseAddr(otherAddress)
 	setup := func(issuer string, servers ...netip.Addr) BalancerSetup {
-		return BalancerSetup{Issuer: issuer, Block: &ManagedBlock{Name: "control-plane", UsesCA: issuer != "", Servers: servers}}
+		block := &ManagedBlock{Name: "control-plane", UsesCA: issuer != "", Servers: servers}
+		return BalancerSetup{Issuer: issuer, Block: block}
 	}
 	for name, c := range map[string]struct {
 		setup BalancerSetup

@@ -112,7 +112,7 @@ const (
 
 // Checks of a recovery or restore.
 const (
-	RolesMatch           Check = "no controller runs k0s with another role or data directory, and so for an unknown cluster"
+	RolesMatch           Check = "no controller runs k0s with another role or data directory"
 	SurvivorCanTakeOver  Check = "no quorum exists elsewhere, and the survivor has room for a copy of its data"
 	BackupFitsHosts      Check = "the hosts can get the backup's k0s version and files"
 	SeedHasRoom          Check = "the first controller has room for the backup"

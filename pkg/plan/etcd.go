@@ -33,7 +33,8 @@ func (g Voter) next(s *health.Snapshot) Stage {
 // NoMember is the goal of etcd-members remove: etcd doesn't have the member. Its host stays as it is.
 type NoMember struct{ Member uint64 }
 
-// next sends the request to the leader. If the leader is the one to leave, it hands over first, which avoids an election.
+// next sends the request to the leader. If the leader is the one to leave, it hands over first, which avoids an
+// election.
 func (g NoMember) next(s *health.Snapshot) Stage {
 	member, found := s.Etcd.Member(g.Member)
 	if !found {

@@ -57,7 +57,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		PrepareHosts{On: fresh},
 		CopyFiles{On: on(filter(controllers, lacksFiles))},
 		RunHooks{On: fresh, When: "before"},
-		InstallPackages{Hosts: fresh.Hosts},
+		InstallPackages(fresh),
 		BalancerFirewall,
 		SyncerHelper,
 	)

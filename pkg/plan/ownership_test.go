@@ -22,7 +22,8 @@ func ownedCluster(t *testing.T) *health.Snapshot {
 		}},
 	}
 	for i := range 3 {
-		c := controller{Host: host(fmt.Sprint("cp", i+1)), Listed: true, Address: netip.AddrFrom4([4]byte{10, 10, byte(i), 2})}
+		c := controller{Host: host(fmt.Sprint("cp", i+1)), Listed: true}
+		c.Address = netip.AddrFrom4([4]byte{10, 10, byte(i), 2})
 		c.Addresses = []netip.Addr{c.Address}
 		s.Controllers = append(s.Controllers, c)
 	}

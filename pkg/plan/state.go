@@ -97,7 +97,7 @@ func balancersOutOfService(s *health.Snapshot) []error {
 	return health.BalancersInMaintenance(s, addresses).Errors()
 }
 
-// checkOwnership refuses to add hosts to another cluster than the one in the file, and to start hosts of such a cluster.
+// checkOwnership refuses to add hosts to another cluster than the file's, and to start hosts of such a cluster.
 func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller, workers []worker) {
 	stage.checkControllers(s, controllers)
 	stage.refuse(s.Identity().CheckWorkers(workers...)...)

@@ -13,8 +13,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// executor implements loop.Cluster for the actions in plan/action_etcd.go. Unlike the one in package execute, it doesn't
-// wait for k0s or the API, because these commands are for repairing an etcd without which neither works.
+// executor implements loop.Cluster for the actions in plan/action_etcd.go. Unlike the one in package execute, it
+// doesn't wait for k0s or the API, because these commands are for repairing an etcd without which neither works.
 type executor struct {
 	conn  *connection
 	state clusterState // the latest one

@@ -199,7 +199,8 @@ func TestNothingChangesWithoutTheName(t *testing.T) {
 	op.Options.Yes = true
 	o := options(op)
 	o.SkipBackup = true
-	if err := o.reset(t.Context(), op); cli.ExitCode(err) != cli.ExitRefused || strings.Contains(w.Hosts[cp1].Did(), "stop") {
+	err := o.reset(t.Context(), op)
+	if cli.ExitCode(err) != cli.ExitRefused || strings.Contains(w.Hosts[cp1].Did(), "stop") {
 		t.Errorf("got %v, after %s", err, w.Hosts[cp1].Did())
 	}
 }

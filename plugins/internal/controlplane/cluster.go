@@ -117,7 +117,7 @@ func (cp *ControlPlane) CheckServers(ctx context.Context, id health.Identity, wo
 		}
 		certificate, err := machine.ServingCertificate(ctx, m.Conn, net.JoinHostPort(kube.ServerHost(m.APIServer)))
 		if err != nil {
-			return nil //nolint:nilerr // see above
+			return nil //nolint:nilerr // the server doesn't respond
 		}
 		ca, err := cp.Seed.Conn.ReadFile(ctx, cp.Seed.K0s.PKI("ca.crt"))
 		if err != nil || !machine.SignedBy(certificate, ca) {

@@ -38,7 +38,8 @@ func TestControllersOfAnotherCluster(t *testing.T) {
 		cp := New(w.Settings, w.File, Connectors{Host: w.Connect})
 		cp.Inspect(t.Context())
 		cp.ChooseSeed()
-		err := errors.Join(append(cp.CheckHosts(w.File.LoadBalancer), cp.Identity(w.File.LoadBalancer).CheckOneCluster()...)...)
+		lb := w.File.LoadBalancer
+		err := errors.Join(append(cp.CheckHosts(lb), cp.Identity(lb).CheckOneCluster()...)...)
 		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("%s: got %v", name, err)
 		}

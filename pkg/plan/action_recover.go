@@ -73,7 +73,7 @@ type ForceNewCluster struct {
 func (a ForceNewCluster) Describe() Description {
 	var lost []Host
 	for _, m := range a.Lost {
-		lost = append(lost, Host{ID: m.String(), Name: m.Argument()})
+		lost = append(lost, asSubject(m)...)
 	}
 	return a.describe("isolate-member", "Make the survivor the only etcd member",
 		Consequence{DeletesData, "%s will become the only etcd member. Changes that it doesn't have are lost.", a.Hosts},
@@ -277,7 +277,8 @@ func (a RestoreData) Describe() Description {
 
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Checkpoint, c.Bypasses = a.Checkpoint.Cluster, &a.Checkpoint, false
+		c.CA, c.Checkpoint = a.Checkpoint.Cluster, &a.Checkpoint
+		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)
 	})

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -45,19 +46,19 @@ func (a RunHooks) Describe() Description {
 }
 
 // InstallK0s installs the k0s binary on new hosts.
-type InstallK0s struct {
-	On
-	noEffect
-}
+type InstallK0s struct{ On }
 
 // Describe implements Action.
 func (a InstallK0s) Describe() Description {
 	return a.describe("install-k0s", "Install the k0s binary")
 }
 
+func (a InstallK0s) effect(p prediction) {
+	p.eachHost(a.Hosts, func(h *health.Host) { h.HasBinary = true })
+}
+
 // InstallPackages is like InstallK0s. At the same time, it installs the packages that load balancers lack.
 type InstallPackages struct {
-	noEffect
 	Hosts []Host // that get k0s
 }
 
@@ -65,6 +66,8 @@ type InstallPackages struct {
 func (a InstallPackages) Describe() Description {
 	return Description{ID: "install-k0s", Title: "Install k0s and packages", Hosts: a.Hosts}
 }
+
+func (a InstallPackages) effect(p prediction) { InstallK0s{On(a)}.effect(p) }
 
 // CreateCluster starts the first controller of a new cluster.
 type CreateCluster struct{ On }
@@ -77,6 +80,7 @@ func (a CreateCluster) Describe() Description {
 func (a CreateCluster) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		c.CA, c.Disabled = "a new CA", false
+		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.start(c)
 	})
@@ -115,7 +119,7 @@ func (a AddExternalAddress) Describe() Description {
 }
 
 func (a AddExternalAddress) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Bypasses = false })
+	p.eachController(a.Hosts, p.useAddress)
 }
 
 // JoinControllers makes ready members of controllers, one after the other. It continues an interrupted join, and rolls
@@ -136,7 +140,8 @@ func (a JoinControllers) effect(p prediction) {
 			member := p.memberFor(c)
 			members = append(filter(members, func(m etcd.Member) bool { return !m.HasAddress(c.Address) }), member)
 			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID, Cluster: cluster}}
-			c.Disabled, c.Bypasses, c.Version = false, false, seed.Version
+			c.Disabled, c.Version = false, seed.Version
+			p.useAddress(c)
 		}
 		c.CA, c.EtcdData, c.Token = ca, true, false
 		p.start(c)
@@ -167,7 +172,7 @@ func (a JoinWorkers) Describe() Description { return a.describe("join-workers", 
 func (a JoinWorkers) effect(p prediction) {
 	p.eachWorker(a.Hosts, func(w *worker) {
 		if w.Service = "active"; !w.Joined() {
-			w.Server, w.CA, w.Node = "the control plane's", p.CA(), w.Name
+			w.Server, w.CA, w.Node = cmp.Or(p.Endpoint.URL, "the seed's"), p.CA(), w.Name
 			p.changeObjects(func(o *health.Objects) { o.Nodes = append(o.Nodes, kube.Node{Name: w.Node, Ready: true}) })
 		}
 	})
@@ -183,7 +188,7 @@ func (a RepointWorkers) Describe() Description {
 }
 
 func (a RepointWorkers) effect(p prediction) {
-	p.eachWorker(a.Hosts, func(w *worker) { w.Bypasses = false })
+	p.eachWorker(a.Hosts, func(w *worker) { w.Server, w.Bypasses = cmp.Or(p.Endpoint.URL, w.Server), false })
 }
 
 // ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.

@@ -99,7 +99,7 @@ func (e *ejection) checkIdentity(seed controller) error {
 		return c.Runs(m) || slices.ContainsFunc(r.Addresses, m.HasAddress) || m.ID == identityOfEtcdMember(object).member
 	})
 	switch {
-	case hasCA(c) && c.CA != seed.CA:
+	case e.state.Identity().Controller(c).Ownership == health.Foreign:
 		return fmt.Errorf("%s belongs to a different cluster than %s: correct the cluster file", c.ID, seed.ID)
 	case len(others) > 0:
 		return fmt.Errorf("%s has become the etcd member %s since the command began: see `%s`", r.Name, others[0],

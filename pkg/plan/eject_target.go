@@ -146,11 +146,11 @@ func verifyUnlisted(s *health.Snapshot, address netip.Addr, member etcd.Member) 
 		return controller{}, fmt.Errorf("it isn't in the cluster file, and can't be inspected at %s", address)
 	}
 	var problem string
-	c, listed := s.Controllers[i], health.Snapshot{Controllers: reachable(s)}
+	c, listed := s.Controllers[i], &health.Snapshot{Controllers: reachable(s)}
 	switch {
 	case c.SSH != nil:
 		return controller{}, c.SSH.Err()
-	case c.CA != listed.CA():
+	case !listed.Identity().HasCA(c.CA):
 		problem = "this host doesn't belong to the cluster"
 	case !slices.Contains(c.Addresses, address):
 		problem = fmt.Sprintf("this host is %s, which doesn't have the address %s", c.Name, address)

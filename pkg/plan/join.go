@@ -59,11 +59,12 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 		return growth{Stage: refuse(problems...)}
 	}
 	g := growth{Stage: Stage{Scope: Scope{Seed: HostOf(seed.Host)}, Checks: []Check{
-		BalancersWork, HostsCanFormCluster, InstallationsMatch, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
+		BalancersWork, HostsCanFormCluster, InstallationsWork, ReleaseIsAvailable, NodeNamesAreFree, RoutesAreOpen,
 	}}}
 	controllers := g.chooseControllers(s, members, wanted, leaving)
 	g.refuse(g.compareMembers(s, controllers, members, len(g.Problems) == 0)...)
 	workers := g.chooseWorkers(s, true)
+	g.checkOwnership(s, controllers, workers)
 
 	var (
 		voters    = filter(controllers, func(c controller) bool { return isVoter(c, members) })

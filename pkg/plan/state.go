@@ -53,6 +53,16 @@ func unreachable(s *health.Snapshot) []controller {
 	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.SSH != nil })
 }
 
+// inspected is like reachable, for goals that only have to know which cluster a controller belongs to.
+func inspected(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && c.Inspected() })
+}
+
+// uninspected returns the other controllers in the cluster file.
+func uninspected(s *health.Snapshot) []controller {
+	return filter(s.Controllers, func(c controller) bool { return c.Listed && !c.Inspected() })
+}
+
 // except returns the controllers without one of them.
 func except(controllers []controller, left controller) []controller {
 	return filter(controllers, func(c controller) bool { return c.ID != left.ID })
@@ -87,18 +97,19 @@ func balancersOutOfService(s *health.Snapshot) []error {
 	return health.BalancersInMaintenance(s, addresses).Errors()
 }
 
-// checkOneCluster returns an error for each controller that belongs to another cluster than most. It doesn't say which
-// host is the wrong one, because most of the right ones may be unreachable.
-func checkOneCluster(s *health.Snapshot) []error {
-	listed := health.Snapshot{Controllers: reachable(s)}
-	ca := listed.CA()
-	ours := filter(listed.Controllers, func(c controller) bool { return c.CA == ca })
-	var problems []error
-	for _, c := range filter(listed.Controllers, func(c controller) bool { return c.CA != "" && c.CA != ca }) {
-		problems = append(problems, fmt.Errorf("%s: it belongs to a different cluster than %s: correct the cluster file",
-			c.ID, ours[0].ID))
-	}
-	return problems
+// checkOwnership refuses to add hosts to another cluster than the file's, and to start hosts of such a cluster.
+func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller, workers []worker) {
+	stage.checkControllers(s, controllers)
+	stage.refuse(s.Identity().CheckWorkers(workers...)...)
+	stage.Checks = append(stage.Checks, WorkersUseOurServers)
+}
+
+// checkControllers refuses if the seed, or a controller with data, has another cluster's address. A voter whose address
+// differs from the seed's only has a wrong setting.
+func (stage *Stage) checkControllers(s *health.Snapshot, controllers []controller) {
+	stage.refuse(s.Identity().CheckControllers(health.Elsewhere, filter(controllers, func(c controller) bool {
+		return c.ID == stage.Scope.Seed.ID || hasData(c) && !isVoter(c, s.Etcd.Members)
+	})...)...)
 }
 
 // isNew reports whether a controller belongs to no cluster.

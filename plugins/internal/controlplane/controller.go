@@ -239,10 +239,3 @@ func (m *Controller) Runs(member etcd.Member) bool {
 
 // MemberID returns the ID of the etcd member on the host. It's 0 if neither its etcd nor its files say that.
 func (m *Controller) MemberID() uint64 { return m.member }
-
-// MembersWithout returns the etcd members that none of the controllers runs.
-func MembersWithout(members []etcd.Member, controllers []*Controller) []etcd.Member {
-	return machine.Filter(members, func(member etcd.Member) bool {
-		return !slices.ContainsFunc(controllers, func(m *Controller) bool { return m.Runs(member) })
-	})
-}

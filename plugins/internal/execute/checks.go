@@ -56,13 +56,13 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 	}
 
 	e.includeAll() // these checks also look at the controllers that the stage leaves alone
-	if problems := run(take(plan.ControllersAreOurs)); len(problems) > 0 {
+	if problems := run(take(plan.RolesMatch)); len(problems) > 0 {
 		return problems // the other checks would be about the wrong cluster
 	}
 	problems := run(take(plan.SurvivorCanTakeOver))
 	problems = append(problems, machine.Problems(e.use(stage.Scope))...)
 	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...) // the others need their results
-	last := take(plan.SettingsMatch)
+	last := take(plan.SettingsMatch, plan.NothingStaysBehind)
 	if problems = append(problems, run(left)...); len(problems)+len(stage.Problems) > 0 {
 		return problems
 	}
@@ -96,8 +96,10 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return nil
 	}
 	switch c {
-	case plan.InstallationsMatch:
-		return slices.Concat(cp.CheckK0s(), cp.CheckFiles(ctx), operation.CheckWorkers(ctx, cp, op.Workers))
+	case plan.InstallationsWork:
+		return slices.Concat(cp.CheckInstallations(), cp.CheckRoles(), cp.CheckFiles(ctx))
+	case plan.WorkersUseOurServers:
+		return operation.ProbeWorkers(ctx, cp, e.state.Identity(), op.Workers)
 	case plan.ReleaseIsAvailable:
 		var problems []error
 		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), e.wantedK0s(), cp.Version())
@@ -109,8 +111,6 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	case plan.SettingsMatch:
 		e.warnOfDrift(ctx)
 		return nil
-	case plan.ControllersAreOurs:
-		return cp.CheckEveryHost(lb.Config)
 	case plan.RolesMatch:
 		return cp.CheckRoles()
 	case plan.SurvivorCanTakeOver:
@@ -125,6 +125,15 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.checkBalancersAcceptHosts(ctx)
 	case plan.HostsCanRejoin:
 		return e.checkHostsCanRejoin(ctx)
+	case plan.HostsCanBeReset:
+		return checkHostsCanBeReset(op.Hosts())
+	case plan.BalancerFilesAreOurs:
+		return lb.CheckOtherFiles(ctx)
+	case plan.ClusterHasItsName:
+		return checkClusterName(readConfigMap(ctx, cp), cp)
+	case plan.NothingStaysBehind:
+		e.warnOfRemains(ctx)
+		return nil
 	}
 	panic(fmt.Sprintf("no code for the check %q", c))
 }
@@ -146,7 +155,7 @@ func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stag
 	checking.Go(func() { ports = lb.CheckPorts(ctx, op.Hosts(), false) })
 	problems := lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
-		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, cp), lb.CheckAddress(ctx, op.Hosts()))
+		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, e.state.Identity()), lb.CheckAddress(ctx, op.Hosts()))
 	}
 	checking.Wait()
 	return slices.Concat(problems, unlisted, ports)

@@ -22,7 +22,11 @@ func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step
 	if stage.Removal != nil { // the checks below would expect the removed host to work
 		return nil, false
 	}
-	return e.askSteps(ctx, e.steps(stage.Actions), op.Health())
+	var checks []operation.Check
+	if !op.Options.ControllersOnly { // otherwise, the load balancer is unknown, and the plan doesn't verify the cluster
+		checks = op.Health()
+	}
+	return e.askSteps(ctx, e.steps(stage.Actions), checks)
 }
 
 // askSteps asks all steps at the same time whether they can be skipped, and runs the checks of plan.VerifyCluster.

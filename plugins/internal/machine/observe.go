@@ -16,9 +16,10 @@ import (
 // Observed returns what the inspection has found out about the host.
 func (m *Machine) Observed() health.Host {
 	h := Observed(m.Entry.Conn, m.Facts, m.Problem)
+	h.Folders = foldersOf(m.Entry)
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
-		h.Disabled = slices.Contains(m.Facts.Disabled, m.ServiceName())
+		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
 	}
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()

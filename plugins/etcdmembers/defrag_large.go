@@ -111,8 +111,9 @@ func defragController(ctx context.Context, op *operation.Operation, m *controlpl
 		return m.At(err)
 	}
 	restart := cp.Restart(m, op.LoadBalancer.Pause("", cp, m), step.Step{})
-	restart.Prepare = []step.Step{{Run: m.CheckCanStart}}
-	restart.Await = append(restart.Await, step.Step{Title: "defragmenting", Run: defragment}, cp.AwaitRestart(m))
+	restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
+	restart.Host.Await = append(restart.Host.Await, step.Step{Title: "defragmenting", Run: defragment},
+		cp.AwaitRestart(m))
 	if err := restart.Run(ctx, cp.Report); err != nil {
 		return err
 	}

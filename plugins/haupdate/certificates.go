@@ -16,6 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // withoutCertificates returns the controllers whose certificates have expired, and those on which an interrupted
@@ -52,8 +53,8 @@ func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
 	renew := func(ctx context.Context) error {
 		for _, m := range expired {
 			r := cp.RestartBroken(m, changes[m])
-			r.Check = func(ctx context.Context) error { return checkServing(ctx, cp, m, expired) }
-			r.Await = []step.Step{awaitPeerPort(cp, m)}
+			r.Host.Check = func(ctx context.Context) error { return checkServing(ctx, cp, m, expired) }
+			r.Host.Await = []step.Step{awaitPeerPort(cp, m)}
 			if err := renewCustom(ctx, m, r); err != nil {
 				return err
 			}
@@ -121,12 +122,12 @@ func awaitPeerPort(cp *controlplane.ControlPlane, m *controlplane.Controller) st
 }
 
 // renewCustom makes a restart renew the certificates from a custom etcd CA, too.
-func renewCustom(ctx context.Context, m *controlplane.Controller, r *machine.Restart) error {
+func renewCustom(ctx context.Context, m *controlplane.Controller, r *rollout.Rollout) error {
 	names, err := m.K0s.CustomEtcdCertificates(ctx)
 	if err != nil || len(names) == 0 {
 		return m.At(err)
 	}
-	r.Offline = step.Step{
+	r.Change.Offline = step.Step{
 		Title: "moving etcd's certificates",
 		Run: func(ctx context.Context) error {
 			if err := m.Stop(ctx); err != nil { // etcd reads them for every connection
@@ -136,7 +137,7 @@ func renewCustom(ctx context.Context, m *controlplane.Controller, r *machine.Res
 		},
 		Undo: func(ctx context.Context) error { return m.At(m.K0s.RestoreCertificates(ctx, names)) },
 	}
-	r.Await = append(r.Await, step.Step{Run: func(ctx context.Context) error {
+	r.Host.Await = append(r.Host.Await, step.Step{Run: func(ctx context.Context) error {
 		return m.At(m.K0s.CheckRenewed(ctx, names, m.Restarted))
 	}})
 	return nil

@@ -70,10 +70,10 @@ func restartFailed(ctx context.Context, op *operation.Operation, s *health.Snaps
 				continue
 			}
 			a := newAttempt(cp, u, nil)
-			write := step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
+			write := step.Step{Title: "changing its settings", Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
 			restart := cp.RestartFailed(u.Controller, write)
-			restart.Offline = step.Step{Run: a.writeManifests}
-			restart.Await = []step.Step{awaitPeerPort(cp, u.Controller)} // its API server may need the next restart
+			restart.Change.Offline = step.Step{Run: a.writeManifests}
+			restart.Host.Await = []step.Step{awaitPeerPort(cp, u.Controller)} // its API server may need the next restart
 			if err := restart.Run(ctx, cp.Report); err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 func machines(updates []*drift.Update) []*machine.Machine {
@@ -51,15 +52,15 @@ func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Nod
 }
 
 // run completes a restart with what controllers and workers share, and runs it.
-func (a *attempt) run(ctx context.Context, r *machine.Restart) error {
-	r.Interrupted = a.Service.Interrupted
-	r.Prepare = append([]step.Step{
+func (a *attempt) run(ctx context.Context, r *rollout.Rollout) error {
+	r.Change.Interrupted = a.Service.Interrupted
+	r.Change.Prepare = append([]step.Step{
 		{Title: "saving its current settings", Run: a.save},
 		{Run: a.begin, Undo: a.finish},
-	}, r.Prepare...)
-	r.Change = step.Step{Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
-	r.Offline = step.Step{Run: a.writeManifests}
-	r.Await = append(r.Await, step.Step{Run: a.awaitNode})
+	}, r.Change.Prepare...)
+	r.Change.Write = step.Step{Title: "changing its settings", Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
+	r.Change.Offline = step.Step{Run: a.writeManifests}
+	r.Host.Await = append(r.Host.Await, step.Step{Run: a.awaitNode})
 	err := r.Run(ctx, a.cp.Report)
 	if a.Applied = err == nil; a.Applied {
 		a.line().Done("updated")

@@ -244,13 +244,13 @@ func (r *relocation) restart(ctx context.Context, v controlplane.Move) error {
 		line.Done("already uses " + v.Address.String())
 		return nil
 	}
-	write := step.Step{Run: func(ctx context.Context) error { return cp.WriteAddress(ctx, v.Controller) }}
+	write := step.Step{Title: "changing its settings", Run: func(ctx context.Context) error { return cp.WriteAddress(ctx, v.Controller) }}
 	restart := cp.RestartBroken(v.Controller, write)
-	restart.Check = func(ctx context.Context) error {
+	restart.Host.Check = func(ctx context.Context) error {
 		state, _, _ := cp.Ask(ctx, cp.Controllers())
 		return checkStop(state, v.Member)
 	}
-	restart.Offline = step.Step{Title: "stopping k0s", Run: func(ctx context.Context) error {
+	restart.Change.Offline = step.Step{Title: "stopping k0s", Run: func(ctx context.Context) error {
 		return v.K0s.Halt(ctx, checkpointOf(v)) // its API server would wait half a minute for etcd
 	}}
 	if err := restart.Run(ctx, cp.Report); err != nil {

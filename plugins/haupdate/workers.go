@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // chooseWorkers leaves out the workers that can't be updated now, and adds a restart for those that need one.
@@ -128,14 +129,17 @@ func inBatches(ctx context.Context, workers []*drift.Update, update func(context
 // updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that
 // can't be drained, the run continues without the worker.
 func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt, flags operation.DrainFlags) error {
-	restart := &machine.Restart{Host: a.Machine, Start: a.RestartK0s}
+	restart := &rollout.Rollout{
+		Host:   rollout.Host{Name: a.Name()},
+		Change: rollout.Change{Apply: step.Step{Title: "restarting k0s", Run: a.RestartK0s}},
+	}
 	if a.node.Name != "" {
 		// Even without a drain, an interrupted run may have left the Node cordoned.
 		drain := controlplane.DrainNode("draining its Node", cp, a.node.Name, flags.Drain)
 		if !needsDrain(a.Update, a.node, flags) {
 			drain.Title, drain.Run = "", nothing
 		}
-		restart.Pause = drain
+		restart.Host.Drain = drain
 	}
 	err := a.run(ctx, restart)
 	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the previous settings don't work either

@@ -12,6 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // Limits for how long a restart waits until the other controllers are healthy.
@@ -20,14 +21,23 @@ const (
 	startTimeout = 2 * time.Minute  // k0s may be starting there
 )
 
-// Restart returns the restart of a controller while the others serve the clients. See machine.Restart for the steps
-// pause and change. Both can be empty.
-func (cp *ControlPlane) Restart(m *Controller, pause, change step.Step) *machine.Restart {
-	r := cp.RestartBroken(m, change)
-	r.Check = func(ctx context.Context) error { return cp.CheckOthers(ctx, m) }
-	r.Pause = step.Step{Title: "draining its traffic", Run: pause.Run, Undo: pause.Undo}
-	r.HandOver = func(ctx context.Context) error { return cp.HandOver(ctx, m) }
-	r.Await = append(r.Await, cp.AwaitComponents(m))
+// Host returns a controller's steps in a rollout during which the others serve the clients. The caller adds the steps
+// for the load balancer and the Node.
+func (cp *ControlPlane) Host(m *Controller) rollout.Host {
+	return rollout.Host{
+		Name:     m.Name(),
+		Check:    func(ctx context.Context) error { return cp.CheckOthers(ctx, m) },
+		HandOver: step.Step{Run: func(ctx context.Context) error { return cp.HandOver(ctx, m) }},
+		Await:    []step.Step{cp.AwaitRestart(m), cp.AwaitComponents(m)},
+	}
+}
+
+// Restart returns the restart of a controller while the others serve the clients. For the two steps, see
+// rollout.Host.StopTraffic and rollout.Change.Write. Both can be empty.
+func (cp *ControlPlane) Restart(m *Controller, stopTraffic, write step.Step) *rollout.Rollout {
+	r := cp.RestartBroken(m, write)
+	r.Host = cp.Host(m)
+	r.Host.StopTraffic = step.Step{Title: "draining its traffic", Run: stopTraffic.Run, Undo: stopTraffic.Undo}
 	return r
 }
 
@@ -45,16 +55,16 @@ func (cp *ControlPlane) HandOver(ctx context.Context, m *Controller) error {
 	return err
 }
 
-// RestartMember returns a restart that only protects etcd's quorum. It's for a full etcd, with which k0s starts its
-// member, but gives up after a minute and tries again (k0s v1.36.3, "failed to create EtcdMember object").
-func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.Restart {
-	r := cp.RestartBroken(m, change)
-	r.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, startTimeout, nil) }
-	r.HandOver = func(ctx context.Context) error {
+// RestartMember returns a restart that only protects etcd's quorum. It's for a full etcd. k0s then starts its member,
+// but gives up after a minute and tries again (k0s v1.36.3, "failed to create EtcdMember object").
+func (cp *ControlPlane) RestartMember(m *Controller, write step.Step) *rollout.Rollout {
+	r := cp.RestartBroken(m, write)
+	r.Host.Check = func(ctx context.Context) error { return cp.awaitOthers(ctx, m, startTimeout, nil) }
+	r.Host.HandOver.Run = func(ctx context.Context) error {
 		_, err := cp.moveLeader(ctx, m)
 		return err
 	}
-	r.Await = []step.Step{{Title: "waiting for etcd", Run: func(ctx context.Context) error {
+	r.Host.Await = []step.Step{{Title: "waiting for etcd", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "etcd runs on "+m.Name(), func(ctx context.Context) error {
 			_, _, err := cp.ask(ctx, m)
 			return err
@@ -65,9 +75,9 @@ func (cp *ControlPlane) RestartMember(m *Controller, change step.Step) *machine.
 
 // RestartFailed returns a restart for a controller whose API server doesn't work. It protects etcd's quorum if there is
 // one.
-func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.Restart {
-	r := cp.RestartBroken(m, change)
-	r.Check = func(ctx context.Context) error {
+func (cp *ControlPlane) RestartFailed(m *Controller, write step.Step) *rollout.Rollout {
+	r := cp.RestartBroken(m, write)
+	r.Host.Check = func(ctx context.Context) error {
 		if view, _, err := cp.ask(ctx, m); err != nil || view.Status.Leader == 0 {
 			return nil //nolint:nilerr // its member isn't part of a quorum
 		}
@@ -76,17 +86,21 @@ func (cp *ControlPlane) RestartFailed(m *Controller, change step.Step) *machine.
 	return r
 }
 
-// RestartBroken returns the restart of a controller that serves no clients. It doesn't need the others, etcd or the
-// API beforehand. So the caller has to know that it can't make things worse.
-func (cp *ControlPlane) RestartBroken(m *Controller, change step.Step) *machine.Restart {
+// RestartBroken returns the restart of a controller that serves no clients. The restart doesn't check the others, and
+// needs neither etcd nor the API. So the caller has to know that a restart can't make things worse.
+func (cp *ControlPlane) RestartBroken(m *Controller, write step.Step) *rollout.Rollout {
 	checkKeys := func(ctx context.Context) error { return m.At(m.K0s.CheckAuthorities(ctx)) }
-	return &machine.Restart{
-		Host: m.Machine, Prepare: []step.Step{{Run: checkKeys}}, Change: change, Start: m.restart,
-		Await: []step.Step{cp.AwaitRestart(m)},
+	return &rollout.Rollout{
+		Host: rollout.Host{Name: m.Name(), Await: []step.Step{cp.AwaitRestart(m)}},
+		Change: rollout.Change{
+			Prepare: []step.Step{{Run: checkKeys}},
+			Write:   write,
+			Apply:   step.Step{Title: "restarting k0s", Run: m.restart},
+		},
 	}
 }
 
-// ChangeConfig returns the change of a restart that only replaces k0s.yaml.
+// ChangeConfig returns a rollout.Change.Write that only replaces k0s.yaml.
 func (m *Controller) ChangeConfig(object config.Object) step.Step {
 	write := func(object config.Object) func(context.Context) error {
 		return func(ctx context.Context) error {
@@ -94,7 +108,7 @@ func (m *Controller) ChangeConfig(object config.Object) step.Step {
 			return m.At(m.WriteConfig(ctx, object))
 		}
 	}
-	return step.Step{Run: write(object), Undo: write(m.Config)}
+	return step.Step{Title: "changing its settings", Run: write(object), Undo: write(m.Config)}
 }
 
 // otherVoters returns the voters in the file, except for one.

@@ -19,6 +19,10 @@ type LoadBalancer struct {
 	Expires  time.Time             `json:",omitzero"` // end of the health checks' client certificate
 	// KeepalivedStopped says that the host should run keepalived for the virtual address, but doesn't.
 	KeepalivedStopped bool `json:",omitempty"`
+
+	// Only observed for reboots and maintenance.
+	Active bool   `json:",omitempty"` // clients use it now
+	Worker string `json:",omitempty"` // ID of the worker on the same host
 }
 
 // endpointRows checks what's in front of the controllers.

@@ -72,6 +72,11 @@ type Host struct {
 	Node             string        // name of its Node; empty if it has none
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
+
+	// Only observed for reboots and maintenance.
+	BootID        string   `json:",omitempty"`
+	KnownAs       []string `json:",omitempty"` // other names and addresses that the user can call it
+	RebootUnknown *Cause   `json:",omitempty"` // why NeedsReboot is unknown
 }
 
 // Starts reports whether k0s's service runs, or tries to start.
@@ -223,6 +228,11 @@ type Endpoint struct {
 	Reach *Cause `json:",omitempty"` // why the API doesn't respond there
 	// Unicast says that k0s's own load balancing needs the addresses of all controllers in each k0s.yaml.
 	Unicast bool `json:",omitempty"`
+	// RestartEffect says what clients notice while one of several controllers restarts. It's empty if they just use the
+	// others. Like FailsOver, it's only observed for plans.
+	RestartEffect string `json:",omitempty"`
+	// FailsOver says that keepalived moves the address between the load balancers.
+	FailsOver bool `json:",omitempty"`
 
 	Balancers      []LoadBalancer  `json:",omitempty"`
 	VirtualAddress *VirtualAddress `json:",omitempty"`

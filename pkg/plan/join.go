@@ -168,10 +168,18 @@ func checkSettings(s *health.Snapshot, seed controller, voters []controller) []e
 			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with `%s`",
 				c.ID, c.Version, seed.ID, seed.Version, s.Selection.Suggest("kubectl ha-update")))
 		}
-		if c.Bypasses {
-			problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the address of the load balancer: run "+
-				"`%s` first", c.ID, s.Selection.Suggest("kubectl ha-init")))
+		if err := checkExternalAddress(s, c); err != nil {
+			problems = append(problems, err)
 		}
 	}
 	return problems
+}
+
+// checkExternalAddress returns an error if a voter doesn't use the load balancer yet.
+func checkExternalAddress(s *health.Snapshot, c controller) error {
+	if !c.Bypasses {
+		return nil
+	}
+	return fmt.Errorf("%s: its externalAddress isn't the address of the load balancer: run `%s` first", c.ID,
+		s.Selection.Suggest("kubectl ha-init"))
 }

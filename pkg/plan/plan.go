@@ -57,7 +57,7 @@ type Scope struct {
 const maxStages = 20
 
 // Make returns the plan that leads from the state to the goal. It doesn't change the state. The plan is empty if the
-// goal is reached. If the first stage has problems, the plan ends there.
+// goal is reached, or has one stage with only checks. If the first stage has problems, the plan ends there.
 func Make(state *health.Snapshot, goal Goal) Plan {
 	if problems := checkOneCluster(state); len(problems) > 0 {
 		return Plan{refuse(problems...)}
@@ -65,7 +65,7 @@ func Make(state *health.Snapshot, goal Goal) Plan {
 	var p Plan
 	for len(p) < maxStages {
 		stage := goal.next(state)
-		if len(stage.Actions) == 0 && (len(p) > 0 || len(stage.Problems) == 0) {
+		if len(stage.Actions) == 0 && (len(p) > 0 || len(stage.Problems)+len(stage.Checks) == 0) {
 			break
 		}
 		// A problem of a later stage doesn't prevent the first one: a control plane needs its quorum back, even if

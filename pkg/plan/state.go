@@ -79,12 +79,14 @@ func balancerProblems(s *health.Snapshot) []error {
 }
 
 // balancersOutOfService returns a problem for each load balancer that ha-update has taken out of service.
-func balancersOutOfService(s *health.Snapshot) []error {
+func balancersOutOfService(s *health.Snapshot) []error { return balancersInMaintenance(s).Errors() }
+
+func balancersInMaintenance(s *health.Snapshot) health.Findings {
 	var addresses []string
 	for _, b := range s.Endpoint.Balancers {
 		addresses = append(addresses, b.Target)
 	}
-	return health.BalancersInMaintenance(s, addresses).Errors()
+	return health.BalancersInMaintenance(s, addresses)
 }
 
 // checkOneCluster returns an error for each controller that belongs to another cluster than most. It doesn't say which

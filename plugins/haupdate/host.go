@@ -3,10 +3,8 @@ package haupdate
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
@@ -133,52 +131,7 @@ func (a *attempt) awaitNode(ctx context.Context) error {
 		return nil
 	}
 	a.line().Update("waiting for its Node")
-	return awaitNode(ctx, a.cp, a.Machine, a.awaited, func(n kube.Node) bool { return n.Ready || !a.node.Ready })
-}
-
-// statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status
-// from before the restart.
-const statusDelay = 2 * time.Second
-
-// awaitNode waits until a host's kubelet has reported since its last start, and until its Node works.
-func awaitNode(ctx context.Context, cp *controlplane.ControlPlane, m *machine.Machine, name string,
-	works func(kube.Node) bool) error {
-	k, err := cp.API(ctx)
-	if err != nil {
-		return err
-	}
-	reported, lastMissing := newerThan(m.Restarted), time.Now()
-	return cp.AwaitK0s(ctx, m, "the Node of "+m.Name()+" is ready", func(ctx context.Context) error {
-		heartbeat, err := k.Heartbeat(ctx, name)
-		if err != nil || !reported(heartbeat) {
-			lastMissing = time.Now()
-			return cmp.Or(err, errors.New("its kubelet hasn't reported yet"))
-		}
-		if time.Since(lastMissing) < statusDelay {
-			return errors.New("its kubelet has just started")
-		}
-		n, err := k.Node(ctx, name)
-		switch {
-		case err != nil:
-			return err
-		case n.BootID != "" && n.BootID != m.Facts.BootID:
-			return errors.New("its kubelet hasn't reported since the host has booted")
-		case !works(n):
-			return errors.New(n.Problem)
-		}
-		return nil
-	})
-}
-
-// newerThan returns a function that reports whether a heartbeat was sent after a restart. The host's clock may have
-// been set back since the inspection, so a heartbeat is also new if it differs from the first one that the function has
-// seen.
-func newerThan(restart time.Time) func(heartbeat time.Time) bool {
-	var first time.Time
-	return func(heartbeat time.Time) bool {
-		first = cmp.Or(first, heartbeat)
-		return heartbeat.After(restart) || !heartbeat.Equal(first)
-	}
+	return a.cp.AwaitNode(ctx, a.Machine, a.awaited, func(n kube.Node) bool { return n.Ready || !a.node.Ready })
 }
 
 // withRest adds to an error which hosts weren't changed.

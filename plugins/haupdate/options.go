@@ -178,7 +178,7 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, repairs [
 	if err := op.Preflight(ctx, problems); err != nil {
 		return err
 	}
-	release, err := plan(ctx, op, d)
+	release, err := chooseRelease(ctx, op, d)
 	if err != nil {
 		return err
 	}

@@ -23,9 +23,9 @@ func upgraded(hosts []*drift.Update) []*drift.Update {
 	return slices.DeleteFunc(slices.Clone(hosts), func(u *drift.Update) bool { return u.Upgrade == "" })
 }
 
-// plan chooses where the hosts get their new k0s binary. It adds that to the changes that the user sees, and also the
+// chooseRelease chooses where the hosts get their new k0s binary. It adds that to the changes that the user sees, and also the
 // hooks, because both run as root.
-func plan(ctx context.Context, op *operation.Operation, d *drift.Drift) (*machine.Release, error) {
+func chooseRelease(ctx context.Context, op *operation.Operation, d *drift.Drift) (*machine.Release, error) {
 	release, problems := machine.UpgradeTo(http.DefaultClient, machines(upgraded(d.Hosts())), machines(d.Controllers),
 		op.ControlPlane.File.Cluster.K0s)
 	for _, u := range drift.Changed(d.Hosts()) {

@@ -149,3 +149,5 @@ func updateWorker(ctx context.Context, cp *controlplane.ControlPlane, a *attempt
 	cp.ContinueWithout(a.Machine, err)
 	return nil
 }
+
+func nothing(context.Context) error { return nil }

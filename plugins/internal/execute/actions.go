@@ -68,7 +68,19 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.AwaitWorkers:
 		return op.AwaitWorkers("")
 	case plan.VerifyCluster:
-		return operation.Verify("", "", s, op.Health()...)
+		return step.Step{ReadOnly: true, Run: func(ctx context.Context) error { // a reboot replaces the connections
+			return operation.Verify("", "", s, op.Health()...).Run(ctx)
+		}}
+
+	// Taking hosts out of service.
+	case plan.TakeOut:
+		return e.takeOut(a.Server)
+	case plan.PutBack:
+		return step.Step{Run: func(ctx context.Context) error { return e.putBack(ctx, a.Server) }}
+	case plan.RebootHosts:
+		return e.rebootHosts(a)
+	case plan.FinishReboot:
+		return e.finishReboot()
 
 	// Recovering.
 	case plan.StopControllers:

@@ -109,6 +109,12 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	case plan.SettingsMatch:
 		e.warnOfDrift(ctx)
 		return nil
+	case plan.BalancersAreConfigured:
+		return e.checkBalancersAreConfigured(ctx)
+	case plan.HostsRunOurK0s:
+		return append(cp.CheckK0s(), operation.CheckWorkers(ctx, cp, op.Workers)...)
+	case plan.HostsCanLeave:
+		return e.checkHostsCanLeave(ctx, stage)
 	case plan.ControllersAreOurs:
 		return cp.CheckEveryHost(lb.Config)
 	case plan.RolesMatch:

@@ -30,12 +30,14 @@ type Inputs struct {
 	Backup       *backup.File      // for a restore
 	KeepVersion  bool              // a restore doesn't install the backup's k0s version
 	Removal      RemovalInputs
+	Rollout      RolloutInputs
 }
 
 // Executor implements loop.Cluster.
 type Executor struct {
 	Inputs
 	op    *operation.Operation
+	goal  plan.Goal
 	state *health.Snapshot // the latest one
 	found findings
 	locks locks
@@ -60,7 +62,8 @@ type progress struct {
 	changedData bool
 	// failedWorkers has the errors of workers that the stage before the last one has continued without.
 	failedWorkers []error
-	incomplete    []error // see plan.Stage
+	incomplete    []error  // see plan.Stage
+	rebooted      []string // names of hosts
 	predicted     *health.Snapshot
 }
 
@@ -81,11 +84,15 @@ type Command struct {
 // Run plans, asks, runs the plan, and prints the summary. With --dry-run, it only prints the plan.
 func (e *Executor) Run(ctx context.Context, c Command) error {
 	op := e.op
+	e.goal = c.Goal
 	p, err := loop.Plan(ctx, e, c.Goal)
 	switch {
 	case err != nil:
 		return err
-	case len(p) == 0:
+	case len(p.Actions()) == 0:
+		if len(p) > 0 && op.Options.DryRun != "client" {
+			e.done.incomplete = p[0].Incomplete
+		}
 		op.ReleaseLeftoverLease(ctx)
 		return e.finish(c, nil)
 	}
@@ -194,7 +201,7 @@ func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 		}
 	}
 	e.done.predicted = nil
-	return e.state, ctx.Err()
+	return e.state, e.observeForGoal(ctx)
 }
 
 // checksPredictions reports whether the command compares each stage's predicted state with the observed one. The

@@ -2,7 +2,9 @@ package execute
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
@@ -16,37 +18,77 @@ type locks struct {
 	hosts, lease bool  // are held
 	lost         error // why a stage's context has ended early
 	syncerWaits  bool  // the cluster has a syncer, which resumes once the locks are released
+
+	// stop ends the context of the stages if the Lease is lost. That context outlasts the Lease in reconnect.
+	stop context.CancelCauseFunc
 }
 
 // Lock implements loop.Cluster.
 func (e *Executor) Lock(ctx context.Context, stage plan.Stage) (context.Context, error) {
+	if !e.locks.lease {
+		ctx, e.locks.stop = context.WithCancelCause(ctx)
+	}
+	return ctx, e.lock(ctx, !stage.Scope.WithoutAPI)
+}
+
+func (e *Executor) lock(ctx context.Context, withLease bool) error {
 	l := &e.locks
 	if !l.hosts {
 		release, err := e.op.ControlPlane.Lock(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		l.release = append(l.release, release)
 	}
-	if !l.hosts && !stage.Scope.WithoutAPI { // this command's own Lease would hide the previous one
+	if !l.hosts && withLease { // this command's own Lease would hide the previous one
 		e.found.outdated = e.op.CheckUpToDate(ctx) != nil
 	}
-	if !l.lease && !stage.Scope.WithoutAPI {
+	if !l.lease && withLease {
 		locked, release, err := e.op.LockLease(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		// Without a running control plane, there's no Lease yet.
-		ctx, l.release, l.lease = locked, append(l.release, release), locked != ctx
+		stop := l.stop
+		unwatch := context.AfterFunc(locked, func() { stop(context.Cause(locked)) })
+		l.release = append(l.release, release, func() { unwatch() })
+		l.lease = locked != ctx // without a running control plane, there's no Lease yet
 	}
 	if !l.hosts {
 		release, err := e.op.LockBalancers(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		l.release, l.hosts = append(l.release, release), true
 	}
-	return ctx, nil
+	return nil
+}
+
+// reconnect replaces all connections after hosts have rebooted, and waits until the API works. The locks end with the
+// connections, so it takes them again. Another command may have run in between.
+func (e *Executor) reconnect(ctx context.Context) error {
+	op, wasLocked := e.op, e.locks.hosts
+	attempt := func(limited context.Context) error {
+		e.Unlock()
+		if err := op.Reconnect(ctx, limited); err != nil {
+			return err
+		}
+		if err := e.checkObserved(); err != nil || !wasLocked {
+			return err
+		}
+		if err := e.lock(ctx, true); err != nil { // after a bastion's crash, our own locks have to expire first
+			return err
+		}
+		if err := op.Reinspect(ctx); err != nil {
+			return err
+		}
+		return e.checkObserved()
+	}
+	return op.Settings.AwaitEvery(ctx, time.Second, "the control plane responds", func(limited context.Context) error {
+		if err := attempt(limited); err != nil {
+			return errors.New(err.Error()) // even a lost connection is worth another attempt
+		}
+		return nil
+	})
 }
 
 // Unlock implements loop.Cluster.
@@ -75,4 +117,20 @@ func (e *Executor) handOver(ctx context.Context) {
 	if e.locks.syncerWaits = len(e.state.Objects.Syncer) > 0; e.locks.syncerWaits {
 		e.op.AwaitObjects(ctx)
 	}
+}
+
+// checkObserved returns an error if the latest snapshot lacks etcd's members, the objects, or the state of a controller
+// that SSH can reach. A host that has just booted can be slow.
+func (e *Executor) checkObserved() error {
+	cp, s := e.op.ControlPlane, e.op.Snapshot
+	if s.Objects.Unknown != nil {
+		return s.Objects.Unknown.Err()
+	}
+	_, problems := cp.Members(s)
+	for _, m := range cp.Controllers() {
+		if m.Seen.SSH != nil {
+			problems = append(problems, m.Seen.SSH.Err())
+		}
+	}
+	return errors.Join(problems...)
 }

@@ -100,7 +100,7 @@ func (op *Operation) Reinspect(ctx context.Context) error {
 func (op *Operation) State(ctx context.Context) *health.Snapshot {
 	s, lb := *op.Snapshot, op.LoadBalancer
 	s.Controllers = slices.Clone(s.Controllers)
-	s.Endpoint = &health.Endpoint{URL: lb.Config.APIServer(), Balancers: lb.Health(ctx)}
+	s.Endpoint = &health.Endpoint{URL: lb.Config.APIServer(), Balancers: lb.Health(ctx), RestartEffect: lb.RestartEffect()}
 	for _, m := range op.Workers {
 		s.Workers = append(s.Workers, m.ObservedWorker(s.Objects.Nodes, lb.Config))
 	}
@@ -120,7 +120,6 @@ func (op *Operation) observeControlPlane(ctx context.Context) {
 	objects := health.UnknownObjects()
 	op.Snapshot = op.ControlPlane.Observe(ctx, func(ready *kube.Cluster) { objects = ObserveObjects(ctx, ready) })
 	op.Snapshot.Selection, op.Snapshot.Objects = op.Options.Selection(), objects
-	op.ignoreOwnLease()
 }
 
 // Admit returns a cli.RefusedError with the findings that keep the command from running, in the words of ha-status.
@@ -131,13 +130,4 @@ func (op *Operation) Admit(ctx context.Context) error {
 		obstacles = append(obstacles, health.InMaintenance(op.Snapshot)...)
 	}
 	return op.Preflight(ctx, obstacles.Errors())
-}
-
-// BalancersInMaintenance returns a finding for each load balancer that's out of service.
-func (op *Operation) BalancersInMaintenance() health.Findings {
-	var addresses []string
-	for _, h := range op.LoadBalancer.Config.Hosts {
-		addresses = append(addresses, h.Conn.Address())
-	}
-	return health.BalancersInMaintenance(op.Snapshot, addresses)
 }

@@ -1,0 +1,56 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+)
+
+// StartMaintenance is the goal of ha-update --start-maintenance: a host is out of service, and its k0s is stopped.
+type StartMaintenance struct {
+	Host      string // a name or address
+	SkipDrain bool
+}
+
+func (g StartMaintenance) next(s *health.Snapshot) Stage {
+	stage := TakeOutStage(s)
+	server, err := ServersOf(s, g.SkipDrain).Find(g.Host)
+	if stage.refuse(err); err == nil {
+		stage.refuse(append(checkAlone(s, Servers{server}), server.Problem)...)
+	}
+	if len(stage.Problems) > 0 {
+		return stage
+	}
+	stage.refuse(checkLeaderChange(s, server)...)
+	stage.Checks = append(stage.Checks, HostsCanLeave)
+	stage.add(TakeOut{Server: server, Outage: outage(s, server.Role)})
+	return stage
+}
+
+// EndMaintenance is the goal of ha-update --end-maintenance: a host is in service. That also ends an unfinished reboot
+// of the host.
+type EndMaintenance struct {
+	Host string // a name or address
+}
+
+// next has two stages if the API needs the host. The first one then starts k0s.
+func (g EndMaintenance) next(s *health.Snapshot) Stage {
+	servers := ServersOf(s, true)
+	stage, _ := memberStage(s)
+	if stage.Scope.Members == nil {
+		server, err := servers.withRole(ControllerRole).Find(g.Host)
+		// During a recovery, starting k0s on any controller could create a second control plane.
+		recovers := slices.ContainsFunc(reachable(s), func(c controller) bool { return isUnfinished(c, "ha-recover") })
+		if err != nil || server.observed.SSH != nil || recovers {
+			return stage
+		}
+		return Stage{
+			Scope:   Scope{Seed: server.Host, WithoutAPI: true},
+			Actions: []Action{StartControllers{On{[]Host{server.Host}}}, AwaitAPI{}},
+		}
+	}
+	server, err := servers.Find(g.Host)
+	stage.refuse(err, server.Problem)
+	stage.addIf(health.OutOfService(server.Mark), PutBack{server})
+	return stage
+}

@@ -1,0 +1,102 @@
+package plan
+
+import (
+	"fmt"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+)
+
+// This file has what the goals share that change running hosts. Package rollout shows what happens to each host.
+
+// Checks of stages that change running hosts.
+const (
+	BalancersAreConfigured Check = "the load balancers are configured for this cluster, or no longer serve clients"
+	HostsRunOurK0s         Check = "k0s on the hosts belongs to this cluster, and has the role in the cluster file"
+	HostsCanLeave          Check = "the hosts' pods can be evicted, and their services would start again"
+)
+
+// memberStage returns the beginning of a stage that needs etcd's quorum and the API, and the reachable voters. The
+// stage leaves the other reachable controllers alone, and also the workers that are out of service.
+func memberStage(s *health.Snapshot) (stage Stage, voters []controller) {
+	controllers := reachable(s)
+	if len(controllers) == 0 {
+		return refuse(sshProblems(unreachable(s))...), nil
+	}
+	seed := chooseSeed(controllers)
+	stage = Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}}
+	members, problems := membersOf(s, seed)
+	if len(problems) > 0 {
+		stage.refuse(problems...)
+		return stage, filter(controllers, hasJoined)
+	}
+	stage.refuse(append(health.Misplaced(controllers, members, s.Selection), s.Objects.CheckIdle())...)
+	others := filter(controllers, func(c controller) bool { return !isVoter(c, members) })
+	stage.Scope.Members, stage.Scope.Ignored = members, on(others, filter(s.Workers, s.WorkerOutOfService)...).Hosts
+	return stage, filter(controllers, func(c controller) bool { return isVoter(c, members) })
+}
+
+// rolloutStage is like memberStage, for a stage that interrupts hosts. All voters have to be in the cluster file, and
+// reachable. If there are obstacles, the stage only reports those, because they cause other problems.
+func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []controller) {
+	stage, voters = memberStage(s)
+	if len(obstacles) > 0 {
+		stage.Problems = obstacles
+		return stage, voters
+	}
+	stage.refuse(sshProblems(unreachable(s))...)
+	if stage.Scope.Members == nil {
+		return stage, voters
+	}
+	join := s.Selection.Suggest("kubectl ha-join")
+	if len(stage.Problems) == 0 { // unreachable and misplaced controllers would look like members that aren't in the file
+		for _, m := range otherVoters(voters, stage.Scope.Members) {
+			stage.refuse(fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same "+
+				"settings: add it with `%s %s`", m.Argument(), join, m.PeerHost()))
+		}
+	}
+	for _, c := range reachable(s) {
+		switch {
+		case isIsolated(c):
+			stage.refuse(fmt.Errorf("%s: an interrupted recovery has made it the only member of its etcd: run `%s`", c.ID,
+				s.Selection.Suggest("kubectl ha-recover")))
+		case !isVoter(c, stage.Scope.Members):
+			stage.warn(c.Name + " isn't a member, and stays unchanged: to add it, run `" + join + "`")
+		default:
+			stage.refuse(checkExternalAddress(s, c))
+		}
+	}
+	stage.Checks = []Check{BalancersAreConfigured, HostsRunOurK0s}
+	return stage, voters
+}
+
+// isIsolated reports whether an interrupted recovery has made the controller the only member of its etcd. If k0s starts
+// there, there may be two control planes.
+func isIsolated(c controller) bool {
+	return c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged
+}
+
+// isUnfinished reports whether a command, such as "ha-update", has left its work on the controller.
+func isUnfinished(c controller, command string) bool {
+	return c.Unfinished() != nil && c.Unfinished().Command == command
+}
+
+// batchSize returns how many of the workers may be interrupted at the same time.
+func batchSize(workers int) int { return max(1, workers/10) }
+
+// controllerOutage says what clients notice while one controller is down. It's empty if they just use the others. It
+// counts hosts instead of members, so that it says the same before and after a repair of etcd.
+func controllerOutage(s *health.Snapshot) string {
+	voters := filter(s.Controllers, func(c controller) bool { return c.EtcdData || c.SSH != nil })
+	if etcd.Tolerates(len(voters)) == 0 {
+		return "With fewer than three controllers, the API is down until the controller is back."
+	}
+	return s.Endpoint.RestartEffect
+}
+
+// LeftOut returns the error with which a command ends if it has continued without a host.
+func LeftOut(reason error) error {
+	// The reason isn't wrapped, because it must not decide the exit code.
+	return fmt.Errorf("the command continued without a host: %s\nFix that, and run the same command again",
+		reason.Error())
+}

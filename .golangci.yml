@@ -147,7 +147,8 @@ linters:
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/ha, desc: commands import plugins/internal}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers, desc: commands import plugins/internal}
-        # In plugins/internal, imports go this way: execute → operation → syncerinstall → loadbalancer → controlplane → machine.
+        # In plugins/internal, imports go this way: execute → update → operation → syncerinstall → loadbalancer →
+        # controlplane → machine.
         machine:
           files: ["**/plugins/internal/machine/**"]
           deny:

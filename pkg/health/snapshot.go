@@ -26,6 +26,7 @@ type Snapshot struct {
 	Objects     *Objects     `json:",omitempty"`
 	Settings    *Settings    `json:",omitempty"`
 	Admins      []kube.Admin `json:",omitempty"` // in the user's kubeconfigs
+	Drift       ClusterDrift `json:",omitzero"`
 }
 
 // Cause says why a part doesn't work, or why its state is unknown. A nil *Cause means that the part works.
@@ -72,6 +73,8 @@ type Host struct {
 	Node             string        // name of its Node; empty if it has none
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
+
+	Drift Drift `json:",omitzero"`
 
 	// Only observed for reboots and maintenance.
 	BootID        string   `json:",omitempty"`
@@ -131,6 +134,11 @@ type Controller struct {
 
 	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
 	Updating   bool            `json:",omitempty"` // it still has the previous settings of an update, for a rollback
+
+	// Restarted is when this command has restarted k0s there, on this machine's clock. It's only set for plans.
+	Restarted time.Time `json:",omitzero"`
+	// K0sLeader says that it applies manifests and charts now. It's only observed if the others would apply other ones.
+	K0sLeader bool `json:",omitempty"`
 
 	Uptime       time.Duration // of k0s's process; 0 if it's unknown
 	LockedBy     string        // who runs a command that has locked the host

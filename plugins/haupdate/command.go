@@ -1,5 +1,5 @@
 // Package haupdate implements `kubectl ha-update`. It applies the k0s settings in the cluster file to running hosts.
-// The steps are in steps.go.
+// The decisions are in pkg/plan: see update.go, repair.go, reboot.go and maintenance.go there.
 package haupdate
 
 import (

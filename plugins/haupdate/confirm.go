@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
@@ -21,9 +23,44 @@ func (o *Options) confirm(ctx context.Context, op *operation.Operation, confirme
 	return op.Settings.Report.Prompt(func() error {
 		fmt.Fprint(confirmer.Out, changes)
 		execute.PrintConsequences(confirmer.Out, p)
-		if slices.ContainsFunc(p.Consequences(), func(c plan.Consequence) bool { return c.Risk == plan.EvictsPods }) {
+		if drains(p) {
 			fmt.Fprint(confirmer.Out, o.Losses())
+		}
+		if err := confirmLosses(ctx, confirmer, p.Losses(), o.ConfirmedReleases); err != nil {
+			return err
 		}
 		return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")
 	})
+}
+
+// drains reports whether a plan drains Nodes.
+func drains(p plan.Plan) bool {
+	return slices.ContainsFunc(p.Actions(), func(a plan.Action) bool {
+		_, taints := a.(plan.UpdateNodes)
+		return !taints && a.Describe().Risk() == plan.EvictsPods
+	})
+}
+
+// confirmLosses makes the user type the name of each release, unless it's in confirmed. --yes isn't enough, because
+// a cluster file can be outdated without its owner's knowledge.
+func confirmLosses(ctx context.Context, confirmer *cli.Confirmer, losses []k0s.Loss, confirmed []string) error {
+	var names []string
+	for _, loss := range losses {
+		if !slices.Contains(names, loss.Name) {
+			names = append(names, loss.Name)
+		}
+	}
+	const keep = "to keep a Helm release as it is, list its chart and version in spec.extensions.helm.charts in the " +
+		"cluster file"
+	for _, loss := range losses {
+		if slices.Contains(confirmed, loss.Name) {
+			continue
+		}
+		err := confirmer.ConfirmName(ctx, fmt.Sprintf("Type %s to let k0s %s:", loss.Name, loss), loss.Name,
+			fmt.Sprintf("k0s would %s: %s. Otherwise, rerun with --confirm-releases=%s", loss, keep, strings.Join(names, ",")))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

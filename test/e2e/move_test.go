@@ -32,7 +32,7 @@ func TestMove(t *testing.T) {
 	run("one, interrupted at every step", func(s *site) {
 		s.move(guide[0])
 		s.says(s.update(0, "--dry-run"), "peerAddress: "+s.host(guide[0]).Address().String())
-		idle := append([]string{"allow-syncer", "add-to-load-balancer", "update-controllers"}, updateIdle...)
+		idle := []string{"allow-syncer", "add-to-load-balancer"}
 		s.killedEverywhere(haUpdate, idle, "--yes")
 		s.says(s.update(0), "Nothing to change")
 	})

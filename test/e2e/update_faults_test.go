@@ -49,15 +49,10 @@ func (s *site) changeSecond() {
 	s.write(file)
 }
 
-// updateIdle lists the steps of ha-update that only run for a new version, new images, labels, a ClusterConfig or workers.
-var updateIdle = []string{
-	"stage-k0s", "save-backup", "copy-bundles", "update-nodes", "mark-workers", "update-clusterconfig", "update-workers",
-}
-
 func (s *site) updateKilled() {
 	s.changeSecond()
 	s.underLoad(func() {
-		idle := append([]string{"update-configmap"}, updateIdle...)
+		idle := []string{"update-configmap"}
 		if r := s.killedEverywhere(haUpdate, idle, "--yes"); r.code != 0 {
 			s.t.Errorf("exit code %d", r.code)
 		}

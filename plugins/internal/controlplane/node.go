@@ -134,3 +134,12 @@ func newerThan(restart time.Time) func(heartbeat time.Time) bool {
 		return heartbeat.After(restart) || !heartbeat.Equal(first)
 	}
 }
+
+// DrainNodeIf returns a rollout.Host.Drain. Even if no drain is needed, an interrupted run may have cordoned the Node.
+func DrainNodeIf(needed bool, cp *ControlPlane, name string, options node.Options) step.Step {
+	drain := DrainNode("draining its Node", cp, name, options)
+	if !needed {
+		return step.Step{Run: func(context.Context) error { return nil }, Undo: drain.Undo}
+	}
+	return drain
+}

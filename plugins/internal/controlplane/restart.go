@@ -188,8 +188,8 @@ func (cp *ControlPlane) AwaitRestart(m *Controller) step.Step {
 	}}
 }
 
-// AwaitRepaired waits until everything runs on controllers whose k0s couldn't start. It may give up once more.
-func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) step.Step {
+// AwaitRepaired waits until everything runs on controllers whose k0s couldn't start. k0s may give up once more.
+func AwaitRepaired(cp *ControlPlane, controllers []*Controller) step.Step {
 	await := func(ctx context.Context, m *Controller) error {
 		err := cp.AwaitStart(ctx, m.Machine, "everything runs on "+m.Name(), func(ctx context.Context) error {
 			if err := m.up(ctx); err != nil {
@@ -203,7 +203,7 @@ func AwaitRepaired(title string, cp *ControlPlane, controllers []*Controller) st
 		cp.Report.Host(m.Name()).Done("ready")
 		return nil
 	}
-	return step.Step{ID: "await-controllers", Title: title, ReadOnly: true, Run: func(ctx context.Context) error {
+	return step.Step{ReadOnly: true, Run: func(ctx context.Context) error {
 		return host.Each(ctx, controllers, cp.Parallel, await)
 	}}
 }

@@ -1,7 +1,6 @@
 package controlplane
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -49,15 +48,4 @@ func (cp *ControlPlane) CheckUpdate(s *health.Snapshot) []error {
 		m.Part = machine.Ignored
 	}
 	return append(problems, cp.checkExternalAddress()...)
-}
-
-// Leader returns the controller whose etcd member is the leader, or nil if it isn't in the file.
-func (cp *ControlPlane) Leader(ctx context.Context) (*Controller, error) {
-	s, _ := cp.Poll(ctx)
-	for _, member := range s.Members {
-		if member.ID == s.Leader() {
-			return cp.controllerAt(member), nil
-		}
-	}
-	return nil, fmt.Errorf("etcd has no leader: run `%s`", cp.Selection.Suggest("kubectl etcd-members"))
 }

@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -21,6 +23,7 @@ import (
 // Drift is the result of a comparison.
 type Drift struct {
 	Controllers, Workers []*Update // all that could be compared, even if they don't change
+	Failed               []*Update // that couldn't be compared
 	Dynamic              Dynamic
 	Nodes                []*NodeUpdate // that change; set by CompareNodes
 }
@@ -43,6 +46,7 @@ type Update struct {
 	Upgrade string      // the new version or local binary; empty if k0s stays the same
 	Files   []machine.Copy
 	Changes []Change // for people; empty if nothing has to change
+	Unknown error    // why the host couldn't be compared
 	Applied bool     // k0s runs with these changes now
 
 	APIVersion string // for a worker, the k0s version of the control plane
@@ -63,6 +67,16 @@ func Changed(updates []*Update) []*Update {
 // If there's an error, the result contains the other hosts.
 func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine,
 	parallel int) (*Drift, error) {
+	d := CompareHosts(ctx, cp, workers, parallel)
+	var errs []error
+	for _, u := range d.Failed {
+		errs = append(errs, u.Unknown)
+	}
+	return d, errors.Join(append(errs, d.CompareObject(ctx, cp.Timeout))...)
+}
+
+// CompareHosts is the part of Compare that doesn't need the API.
+func CompareHosts(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) *Drift {
 	d, version := &Drift{}, ""
 	for _, m := range cp.Controllers() {
 		if !m.New && m.CA == cp.MainCA() {
@@ -79,19 +93,57 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 	}
 	var local machine.Samples
 	var compared sync.Map
-	err := machine.Each(ctx, d.Hosts(), parallel, func(ctx context.Context, u *Update) error {
+	_ = host.Each(ctx, d.Hosts(), parallel, func(ctx context.Context, u *Update) error {
 		u.wanted = cp.File.Cluster.K0s
-		err := u.compare(ctx, &local)
-		if err == nil {
+		if u.Unknown = u.At(u.compare(ctx, &local)); u.Unknown == nil {
 			compared.Store(u, true)
 		}
-		return err
+		return nil
 	})
 	failed := func(u *Update) bool { _, found := compared.Load(u); return !found }
+	d.Failed = machine.Filter(d.Hosts(), failed)
+	for _, u := range d.Failed {
+		u.Unknown = cmp.Or(u.Unknown, ctx.Err()) // the comparison may have ended before it got to this host
+	}
 	d.Controllers, d.Workers = slices.DeleteFunc(d.Controllers, failed), slices.DeleteFunc(d.Workers, failed)
-	ctx, cancel := context.WithTimeoutCause(ctx, cp.Timeout, fmt.Errorf("no response within %s", cp.Timeout))
-	defer cancel()
-	return d, errors.Join(err, d.compareDynamic(ctx))
+	return d
+}
+
+// Since returns the hosts and objects with changes that an earlier comparison didn't find. It leaves out the hosts
+// whose update was interrupted before that comparison, because k0s may keep starting and ending there.
+func (d *Drift) Since(earlier *Drift) []string {
+	known, flapping := earlier.changesByName(), map[string]bool{}
+	for _, u := range earlier.Hosts() {
+		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted
+	}
+	var names []string
+	for name, changes := range d.changesByName() {
+		if !flapping[name] && slices.ContainsFunc(changes, func(c Change) bool { return !slices.Contains(known[name], c) }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (d *Drift) changesByName() map[string][]Change {
+	all := map[string][]Change{"the ClusterConfig object": d.Dynamic.Changes}
+	for _, u := range d.Hosts() {
+		all[u.Entry.Conn.ID()] = u.Changes
+	}
+	for _, n := range d.Nodes {
+		all["the Node "+n.Name] = n.Changes
+	}
+	return all
+}
+
+// ForRepair returns a copy of a controller's update that keeps the version, because a new one needs a healthy control
+// plane. The flags replace those of ControlPlane.InstallFlags.
+func (u *Update) ForRepair(flags []string) *Update {
+	repair := *u
+	repair.Upgrade, repair.Install = "", u.Installation("", flags...)
+	repair.Changes = repair.describe()
+	return &repair
 }
 
 func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error) {
@@ -194,9 +246,11 @@ func (u *Update) compareConfig(ctx context.Context, desired, running config.Obje
 	return u.wanted.Changes(desired, running, defaults), nil
 }
 
-// compareDynamic reads the ClusterConfig object through the first controller that responds. If the update turns dynamic
+// CompareObject reads the ClusterConfig object through the first controller that responds. If the update turns dynamic
 // configuration on, the object may still exist from an earlier time. k0s would then use it instead of k0s.yaml.
-func (d *Drift) compareDynamic(ctx context.Context) (err error) {
+func (d *Drift) CompareObject(ctx context.Context, timeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("no response within %s", timeout))
+	defer cancel()
 	if slices.ContainsFunc(d.Controllers, func(u *Update) bool { return !u.UsesObject() }) {
 		return nil
 	}

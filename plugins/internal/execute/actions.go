@@ -72,6 +72,56 @@ func (e *Executor) step(action plan.Action) step.Step {
 			return operation.Verify("", "", s, op.Health()...).Run(ctx)
 		}}
 
+	// Updating.
+	case plan.StageK0s:
+		return e.found.update.StageK0s(a)
+	case plan.BackUpBeforeUpgrade:
+		return controlplane.SaveBackup("", cp, cp.Seed, controlplane.BeforeUpgrade)
+	case plan.CopyBundles:
+		return e.found.update.CopyBundles(a)
+	case plan.UpdateNodes:
+		return e.found.update.UpdateNodes(a)
+	case plan.MarkWorkers:
+		return e.found.update.MarkWorkers(a)
+	case plan.UpdateClusterConfig:
+		return e.found.update.UpdateClusterConfig()
+	case plan.UpdateControllers:
+		return e.found.update.UpdateControllers(a)
+	case plan.RenewKubeconfigs:
+		return operation.RenewKubeconfigs("", cp, a.Admins)
+	case plan.UpdateWorkers:
+		return e.found.update.UpdateWorkers(a)
+
+	// Repairing before an update.
+	case plan.RenewCertificates:
+		return e.found.update.RenewCertificates(a)
+	case plan.AwaitRepaired:
+		return controlplane.AwaitRepaired(cp, e.Controllers(a.Hosts))
+	case plan.BeginMove:
+		return e.found.update.BeginMove(a)
+	case plan.MoveMembers:
+		return e.found.update.MoveMembers(a)
+	case plan.RestartMoved:
+		return e.found.update.RestartMoved(a)
+	case plan.RemovePreviousAddresses:
+		return e.found.update.RemovePreviousAddresses(a)
+	case plan.AddNewAddresses:
+		return lb.Add("", "", cp.AllServers, nil)
+	case plan.VerifyMove:
+		return operation.Verify("", "", s, operation.Check{Name: "API", Run: op.CheckAPI})
+	case plan.FinishMove:
+		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
+			return m.K0s.DeleteCheckpoint(ctx)
+		})
+	case plan.RaiseQuota:
+		return e.found.update.RaiseQuota(a)
+	case plan.DisarmAlarm:
+		return e.found.update.DisarmAlarm()
+	case plan.RestartFailed:
+		return e.found.update.RestartFailed(a)
+	case plan.ReviveAPI:
+		return e.found.update.ReviveAPI(a)
+
 	// Taking hosts out of service.
 	case plan.TakeOut:
 		return e.takeOut(a.Server)

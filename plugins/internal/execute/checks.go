@@ -115,6 +115,20 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return append(cp.CheckK0s(), operation.CheckWorkers(ctx, cp, op.Workers)...)
 	case plan.HostsCanLeave:
 		return e.checkHostsCanLeave(ctx, stage)
+	case plan.BalancerForwards:
+		return lb.CheckPorts(ctx, nil, true)
+	case plan.SettingsAreValid:
+		return e.found.update.CheckSettings(ctx, plan.Plan{stage})
+	case plan.SecretsStayUsable:
+		return e.found.update.CheckEncryption(ctx)
+	case plan.UpgradeHasSource:
+		return e.found.update.CheckRelease(plan.Plan{stage})
+	case plan.WorkersCanDrain:
+		return e.found.update.CheckDrains(ctx, plan.Plan{stage})
+	case plan.HostsHaveMoved:
+		return e.found.update.CheckMoves(ctx, plan.Plan{stage})
+	case plan.RepairIsValid:
+		return e.found.update.CheckRepair(ctx, plan.Plan{stage})
 	case plan.ControllersAreOurs:
 		return cp.CheckEveryHost(lb.Config)
 	case plan.RolesMatch:

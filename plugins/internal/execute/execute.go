@@ -20,6 +20,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
 
 // Inputs are the files and flags that actions need, but that make no difference to the plan.
@@ -51,6 +52,7 @@ type findings struct {
 	release *machine.Release
 	syncer  *syncerinstall.Installation
 	restore restoration
+	update  *update.Updater
 	// outdated is set if another command has run since the checks. The same actions may need other findings now.
 	outdated bool
 }

@@ -135,7 +135,7 @@ func (e *Executor) addWorkerSteps(s *server, m *machine.Machine) {
 
 func (e *Executor) addNodeSteps(s *server, m *machine.Machine) {
 	cp := e.op.ControlPlane
-	s.steps.Drain = e.drainNode(s.Node, s.Drain)
+	s.steps.Drain = controlplane.DrainNodeIf(s.Drain, cp, s.Node, e.Rollout.Drain)
 	s.steps.Await = append(s.steps.Await, step.Step{Title: "waiting for its Node", Run: func(ctx context.Context) error {
 		nodes, err := cp.Nodes(ctx)
 		if err != nil {
@@ -146,15 +146,6 @@ func (e *Executor) addNodeSteps(s *server, m *machine.Machine) {
 			return now.Ready || cp.NeedsNetwork(append(others, now))
 		})
 	}})
-}
-
-// drainNode returns a rollout.Host.Drain. Even if no drain is needed, an interrupted run may have cordoned the Node.
-func (e *Executor) drainNode(name string, needed bool) step.Step {
-	drain := controlplane.DrainNode("draining its Node", e.op.ControlPlane, name, e.Rollout.Drain)
-	if !needed {
-		return step.Step{Run: doNothing, Undo: drain.Undo}
-	}
-	return drain
 }
 
 // startIfStopped starts k0s, unless it's running.

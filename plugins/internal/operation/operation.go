@@ -65,19 +65,6 @@ func (o *Options) Connect(ctx context.Context, command string) (*Operation, erro
 	return op, nil
 }
 
-// Continue closes the operation, and calls next with a new one for the same hosts. Use it for steps that can only be
-// planned after earlier ones have run.
-func (op *Operation) Continue(ctx context.Context, next func(context.Context, *Operation) error) error {
-	op.Close()
-	fresh, err := op.Options.Connect(ctx, op.command)
-	if err != nil {
-		return err
-	}
-	defer fresh.Close()
-	fresh.started = op.started
-	return next(ctx, fresh)
-}
-
 // Reporter returns a reporter for progress. From now on, all output hides the values of the cluster file's variables,
 // and suggested commands select the same cluster. It shows the file's warnings that the user hasn't seen yet.
 func (o *Options) Reporter(mode report.Mode) *report.Reporter {
@@ -287,29 +274,6 @@ func (op *Operation) Finish(result step.Result, summary func(io.Writer, step.Res
 		printRemaining(op.Options.Out, op.remaining)
 	})
 	return errors.Join(err, op.Failures())
-}
-
-// Repair is like Run, for steps that make the API accept changes again. It can't take the Lease, but the locks on the
-// hosts keep other commands and the syncer away.
-func (op *Operation) Repair(ctx context.Context, steps []step.Step,
-	confirm func(context.Context, *cli.Confirmer) error) error {
-	if op.Options.DryRun == "client" {
-		return op.printPlan(ctx, steps)
-	}
-	if confirm != nil {
-		if err := confirm(ctx, op.Options.Confirmer()); err != nil {
-			return err
-		}
-	}
-	_, unlock, err := op.lock(ctx, noLease)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	if _, err = step.Run(ctx, steps, op.Settings.Report); err == nil {
-		op.Record(ctx)
-	}
-	return err
 }
 
 // Destroy is like Run, for steps that stop the API for good. It can't hold the Lease, but the locks on the hosts keep

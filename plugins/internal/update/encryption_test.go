@@ -1,4 +1,4 @@
-package haupdate
+package update
 
 import (
 	"strings"

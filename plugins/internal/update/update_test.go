@@ -1,7 +1,8 @@
-package haupdate
+package update
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,10 +12,8 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -53,33 +52,7 @@ func TestCheckChanges(t *testing.T) {
 	} {
 		u := newWorker("w1")
 		c.change(u)
-		if err := checkChanges(u); (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
-			t.Errorf("%s: got %v", name, err)
-		}
-	}
-}
-
-func TestCheckSkew(t *testing.T) {
-	const v34, v35, v36 = "v1.34.9+k0s.0", "v1.35.6+k0s.0", "v1.36.3+k0s.2"
-	for name, c := range map[string]struct {
-		controllers []string
-		worker, to  string
-		refused     bool
-	}{
-		"one version behind afterwards":  {[]string{v35}, v35, v36, false},
-		"two versions behind afterwards": {[]string{v35}, v34, v36, true},
-		"too old already":                {[]string{v35}, "v1.30.1+k0s.0", v36, true},
-		"the workers catch up":           {[]string{v35}, "v1.30.1+k0s.0", v35, false},
-		"a patch release":                {[]string{v35}, "v1.30.1+k0s.0", "v1.35.7+k0s.0", false},
-		"the upgrade has begun":          {[]string{v35, v36}, v34, v36, false},
-	} {
-		var controllers []*drift.Update
-		for _, version := range c.controllers {
-			controllers = append(controllers, &drift.Update{Service: k0s.Service{Version: version}})
-		}
-		to, _ := k0s.ParseVersion(c.to)
-		err := checkSkew([]kube.Node{{Name: "w1", Version: c.worker}}, controllers, to, health.Selection{})
-		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), v35) { // the version that's allowed
+		if err := errors.Join(checkVersion(u), checkImmutable(u)); (err == nil) != (c.refused == "") || !strings.Contains(fmt.Sprint(err), c.refused) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -104,7 +77,7 @@ func TestInBatches(t *testing.T) {
 			}
 			var mu sync.Mutex
 			sizes, start := make([]int, c.workers), time.Now()
-			err := inBatches(t.Context(), workers, func(_ context.Context, u *drift.Update) error {
+			err := inBatches(t.Context(), workers, max(1, c.workers/10), func(_ context.Context, u *drift.Update) error {
 				mu.Lock()
 				sizes[time.Since(start)/time.Second]++
 				mu.Unlock()
@@ -121,5 +94,19 @@ func TestInBatches(t *testing.T) {
 				t.Errorf("%s: got %v, %v", name, sizes, err)
 			}
 		})
+	}
+}
+
+func TestQuotaIn(t *testing.T) {
+	for setting, want := range map[string]int64{
+		`quota-backend-bytes: "67108864"`: 64 << 20, `quota-backend-bytes: 8589934592`: 8 << 30, ``: 2 << 30,
+	} {
+		file, err := config.ParseObject([]byte("spec: {storage: {etcd: {extraArgs: {" + setting + "}}}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := quotaIn(config.Object{}.WithFieldsOf(file, quotaFields()...)); got != want {
+			t.Errorf("%s: got %d", setting, got)
+		}
 	}
 }

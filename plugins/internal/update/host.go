@@ -1,4 +1,4 @@
-package haupdate
+package update
 
 import (
 	"cmp"
@@ -49,14 +49,15 @@ func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Nod
 	return a
 }
 
-// run completes a restart with what controllers and workers share, and runs it.
+// run adds the change to a rollout, and runs the rollout.
 func (a *attempt) run(ctx context.Context, r *rollout.Rollout) error {
 	r.Change.Interrupted = a.Service.Interrupted
 	r.Change.Prepare = append([]step.Step{
 		{Title: "saving its current settings", Run: a.save},
 		{Run: a.begin, Undo: a.finish},
 	}, r.Change.Prepare...)
-	r.Change.Write = step.Step{Title: "changing its settings", Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }, Undo: a.restore}
+	r.Change.Write = a.writeStep()
+	r.Change.Write.Undo = a.restore
 	r.Change.Offline = step.Step{Run: a.writeManifests}
 	r.Host.Await = append(r.Host.Await, step.Step{Run: a.awaitNode})
 	err := r.Run(ctx, a.cp.Report)
@@ -64,6 +65,10 @@ func (a *attempt) run(ctx context.Context, r *rollout.Rollout) error {
 		a.line().Done("updated")
 	}
 	return err
+}
+
+func (a *attempt) writeStep() step.Step {
+	return step.Step{Title: "changing its settings", Run: func(ctx context.Context) error { return a.At(a.write(ctx)) }}
 }
 
 func (a *attempt) line() *report.HostLine { return a.cp.Report.Host(a.Name()) }
@@ -76,7 +81,8 @@ func (a *attempt) begin(ctx context.Context) error {
 	return a.RunCommands(ctx, a.line(), "upgrade.before", a.Entry.Hooks.BeforeUpgrade)
 }
 
-// finish also runs the user's hooks if the host keeps its previous settings, because they may undo the first ones.
+// finish also runs the "after" hooks if the host keeps its previous settings, because those hooks may undo the "before"
+// hooks.
 func (a *attempt) finish(ctx context.Context) error {
 	if err := a.RunCommands(ctx, a.line(), "upgrade.after", a.Entry.Hooks.AfterUpgrade); err != nil {
 		return err
@@ -142,26 +148,21 @@ func withRest(err error, rest []*drift.Update) error {
 	return fmt.Errorf("%w\nNot changed: %s", err, drift.Names(rest))
 }
 
-// detail shows the changes for each group of hosts, and the diffs of the files on its first host.
-func detail(ctx context.Context, updates []*drift.Update) ([]string, error) {
-	var lines []string
-	for _, group := range drift.Groups(updates) {
-		u := group[0]
-		lines = append(lines, drift.Table(drift.Names(group)+":", u.Changes))
-		if len(u.Fields) > 0 {
-			diff, err := u.Controller.DiffConfig(ctx, u.Config)
-			if err != nil {
-				return nil, err
-			}
-			lines = append(lines, diff...)
-		}
-		for _, f := range u.Files {
-			diff, err := u.Diff(ctx, f)
-			if err != nil {
-				return nil, u.At(err)
-			}
-			lines = append(lines, diff)
-		}
+// isManifest reports whether k0s applies a file on the host.
+func (a *attempt) isManifest(f machine.Copy) bool {
+	_, is := a.K0s.ManifestName(f.Path)
+	return is && a.Controller != nil
+}
+
+// writeManifests stops k0s first. Otherwise, k0s's leader would apply a folder a second after its first file has
+// changed, and delete the objects in the files that haven't arrived yet.
+func (a *attempt) writeManifests(ctx context.Context) error {
+	files := machine.Filter(a.Files, a.isManifest)
+	if len(files) == 0 {
+		return nil
 	}
-	return lines, nil
+	if err := a.Controller.Stop(ctx); err != nil {
+		return a.At(err)
+	}
+	return a.At(a.putFiles(ctx, files))
 }

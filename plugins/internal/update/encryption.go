@@ -1,4 +1,4 @@
-package haupdate
+package update
 
 import (
 	"context"
@@ -11,7 +11,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// checkEncryption returns an error if an API server couldn't read what's in etcd, during the update or after it.
+// CheckEncryption returns an error if an API server couldn't read what's in etcd, during the update or after it.
+func (r *Updater) CheckEncryption(ctx context.Context) []error {
+	return checkEncryption(ctx, r.cp, r.voters())
+}
+
+// checkEncryption is like CheckEncryption, for these updates of all controllers.
 func checkEncryption(ctx context.Context, cp *controlplane.ControlPlane, controllers []*drift.Update) []error {
 	if len(drift.Changed(controllers)) == 0 {
 		return nil

@@ -1,4 +1,4 @@
-package haupdate
+package update
 
 import (
 	"context"
@@ -6,12 +6,11 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -19,65 +18,33 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
-// withoutCertificates returns the controllers whose certificates have expired, and those on which an interrupted
-// renewal has moved them.
-func withoutCertificates(s *health.Snapshot) []string {
-	var names []string
-	findings := health.Diagnose(s).Findings
-	for _, f := range findings.With(health.CertificateExpired) {
-		names = append(names, f.Hosts...)
-	}
-	isPeer := func(c k0s.Certificate) bool { return c.File == "etcd/peer.crt" }
-	for _, f := range findings.With(health.K0sStopped) {
-		for _, c := range s.Controllers {
-			if slices.Contains(f.Hosts, c.Name) && !slices.ContainsFunc(c.Certificates, isPeer) {
-				names = append(names, c.Name)
-			}
-		}
-	}
-	return names
-}
-
-// renewExpired restarts k0s on one controller after the other. A renewed etcd member can't connect to expired ones, so
-// it may only get a quorum after the next restart. Until then, the others keep theirs over old connections.
-func renewExpired(cp *controlplane.ControlPlane, names []string) *repair {
-	unaffected := func(m *controlplane.Controller) bool { return !slices.Contains(names, m.Name()) }
-	expired := slices.DeleteFunc(cp.Controllers(), unaffected)
-	var lines []string
-	changes := map[*controlplane.Controller]step.Step{}
-	for _, m := range expired {
-		change, changed := withSettings(cp, m, config.CertificateLifetimes()...)
-		changes[m] = change
-		lines = append(append(lines, changed...), m.Name()+": restart k0s")
-	}
-	renew := func(ctx context.Context) error {
-		for _, m := range expired {
-			r := cp.RestartBroken(m, changes[m])
-			r.Host.Check = func(ctx context.Context) error { return checkServing(ctx, cp, m, expired) }
-			r.Host.Await = []step.Step{awaitPeerPort(cp, m)}
-			if err := renewCustom(ctx, m, r); err != nil {
+// RenewCertificates carries out plan.RenewCertificates.
+func (r *Updater) RenewCertificates(a plan.RenewCertificates) step.Step {
+	cp, expired := r.cp, r.controllers(a.Hosts)
+	writes, lines := r.withNewLifetimes(a)
+	return step.Step{Detail: fixed(lines), Run: func(ctx context.Context) error {
+		for i, m := range expired {
+			restart := cp.RestartBroken(m, writes[i])
+			restart.Host.Check = func(ctx context.Context) error { return checkServing(ctx, cp, m, expired) }
+			restart.Host.Await = []step.Step{awaitPeerPort(cp, m)}
+			if err := renewCustom(ctx, m, restart); err != nil {
 				return err
 			}
-			if err := r.Run(ctx, cp.Report); err != nil {
+			if err := restart.Run(ctx, cp.Report); err != nil {
 				return err
 			}
 			cp.Report.Host(m.Name()).Done("renewed")
 		}
 		return nil
-	}
-	return &repair{
-		plan: "Certificates have expired. To renew them:\n  " + strings.Join(lines, "\n  ") +
-			"\nThis restarts k0s on one controller after the other. If the API still works, it can be interrupted.\n",
-		renews: names,
-		steps: []step.Step{
-			{ID: "renew-certificates", Title: "Renew the expired certificates", Detail: fixed(lines), Run: renew},
-			controlplane.AwaitRepaired("Wait for the controllers", cp, expired),
-		},
-	}
+	}}
 }
 
-// checkServing returns a cli.RefusedError if a controller with valid certificates serves clients, and needs this one
-// for its quorum because another one is down. It can't ask etcd, so it looks at the peer ports.
+func (r *Updater) withNewLifetimes(a plan.RenewCertificates) (writes []step.Step, lines []string) {
+	return r.eachWithSettings(a.Hosts, config.CertificateLifetimes()...)
+}
+
+// checkServing returns a cli.RefusedError if a restart would cost the quorum while a controller with valid certificates
+// serves clients. Expired certificates keep us from asking etcd, so the function looks at the peer ports.
 func checkServing(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
 	expired []*controlplane.Controller) error {
 	serves := func(c *controlplane.Controller) bool { return !slices.Contains(expired, c) && c.Ready(ctx) == nil }
@@ -108,7 +75,7 @@ func peerPort(m *controlplane.Controller) string {
 	return netip.AddrPortFrom(m.Address, 2380).String()
 }
 
-// awaitPeerPort waits until etcd presents a valid certificate to its peers. It does that without a quorum.
+// awaitPeerPort waits until etcd presents a valid certificate to its peers. etcd does that without a quorum.
 func awaitPeerPort(cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
 	return step.Step{Title: "waiting for etcd", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "etcd runs on "+m.Name(), func(ctx context.Context) error {
@@ -130,7 +97,7 @@ func renewCustom(ctx context.Context, m *controlplane.Controller, r *rollout.Rol
 	r.Change.Offline = step.Step{
 		Title: "moving etcd's certificates",
 		Run: func(ctx context.Context) error {
-			if err := m.Stop(ctx); err != nil { // etcd reads them for every connection
+			if err := m.Stop(ctx); err != nil { // etcd reads the certificates for every connection
 				return m.At(err)
 			}
 			return m.At(m.K0s.MoveCertificates(ctx, names))

@@ -1,4 +1,4 @@
-package haupdate
+package update
 
 import (
 	"bytes"
@@ -12,68 +12,49 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// check compares the hosts with the cluster file, and returns all reasons against the update in one error. It changes
-// nothing.
-func check(ctx context.Context, op *operation.Operation, drain operation.DrainFlags) (*drift.Drift, error) {
-	cp, lb := op.ControlPlane, op.LoadBalancer
-	lb.TolerateFailed(ctx)
-	if err := op.Preflight(ctx, slices.Concat(cp.Problems(), lb.Problems(), cp.CheckUpdate(op.Snapshot),
-		lb.CheckConfigured())); err != nil {
-		return nil, err
+// CheckSettings returns the reasons why k0s wouldn't work with its new settings on the controllers.
+func (r *Updater) CheckSettings(ctx context.Context, p plan.Plan) []error {
+	a, _ := plan.Find[plan.UpdateControllers](p)
+	affected := r.updates(a.Hosts)
+	validated := machine.Filter(drift.Changed(affected), func(u *drift.Update) bool {
+		return u.Upgrade == "" // otherwise, StageK0s validates the settings with the new binary
+	})
+	if voters := r.voters(); len(r.Drift.Dynamic.Fields) > 0 && len(voters) > 0 {
+		if affected = voters; !slices.Contains(validated, voters[0]) {
+			validated = append(validated, voters[0])
+		}
 	}
-	problems := append(lb.CheckPorts(ctx, nil, true), operation.CheckWorkers(ctx, cp, op.Workers)...)
-	d, err := drift.Compare(ctx, cp, op.Workers, cp.Parallel)
-	problems = append(problems, machine.Problems(err)...)
-	chooseWorkers(op, d)
-	d.CompareNodes(op.Snapshot.Objects.Nodes)
-	problems = slices.Concat(problems, checkDrains(ctx, op, d.Workers, drain), checkEncryption(ctx, cp, d.Controllers))
-	problems = append(problems, machine.Problems(machine.Each(ctx, drift.Changed(d.Hosts()), cp.Parallel,
-		func(ctx context.Context, u *drift.Update) error {
-			err := checkChanges(u)
-			if err == nil && u.Controller != nil && u.Upgrade == "" { // otherwise, stageK0s does it with the new binary
-				err = checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
-			}
-			return err
-		}))...)
-	if len(d.Dynamic.Fields) > 0 {
-		u := d.Controllers[0]
-		problems = append(problems, machine.Problems(errors.Join(checkFields(d.Dynamic.Fields),
-			checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())))...)
-	}
-	if len(d.Controllers) > 0 {
-		to, _ := k0s.ParseVersion(d.Controllers[0].Upgrade) // for a local binary, stageK0s checks that
-		problems = append(problems, machine.Problems(checkNodeVersions(op, d, to))...)
-	}
-	return d, op.Preflight(ctx, problems)
-}
-
-// checkNodeVersions returns an error if a new version of the controllers is too new for a Node.
-func checkNodeVersions(op *operation.Operation, d *drift.Drift, to k0s.Version) error {
-	return checkSkew(op.Snapshot.Objects.Nodes, d.Controllers, to, op.Options.Selection())
+	invalid := machine.Each(ctx, validated, r.cp.Parallel, func(ctx context.Context, u *drift.Update) error {
+		return checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+	})
+	return machine.Problems(errors.Join(invalid, machine.Each(ctx, affected, r.cp.Parallel, checkFiles)))
 }
 
 // checkFiles returns an error if a controller would lack a file that its new k0s.yaml names.
 func checkFiles(ctx context.Context, u *drift.Update) error {
-	if len(u.Entry.Hooks.BeforeUpgrade) > 0 { // they may create it
+	if len(u.Entry.Hooks.BeforeUpgrade) > 0 { // a hook may create the file
 		return nil
 	}
 	return u.Controller.CheckFiles(ctx, u.Config, u.PlannedFiles())
 }
 
-// checkChanges returns an error if a change isn't possible on a running host.
-func checkChanges(u *drift.Update) error {
+// checkVersion returns an error if a host can't change to its new version.
+func checkVersion(u *drift.Update) error {
 	if to, err := k0s.ParseVersion(u.Upgrade); err == nil { // the version of a local binary isn't known yet
-		if err := u.CheckUpgrade(to); err != nil {
-			return err
-		}
+		return u.CheckUpgrade(to)
 	}
+	return nil
+}
+
+// checkImmutable returns an error if a setting differs that can't change on a running host.
+func checkImmutable(u *drift.Update) error {
 	if len(u.Service.Args) == 0 {
 		return checkFields(u.Fields)
 	}
@@ -123,7 +104,7 @@ func checkFields(changes []config.Change) error {
 }
 
 // checkConfig lets a k0s binary validate the new k0s.yaml, and starts the components with their new arguments and
-// --version. They then only check the arguments.
+// --version. With that flag, a component only checks its arguments.
 func checkConfig(ctx context.Context, u *drift.Update, binary string, components []config.ComponentArgs) error {
 	text, err := u.Config.YAML()
 	if err != nil {

@@ -1,0 +1,46 @@
+package health
+
+import "github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+
+// Drift says how a controller or worker differs from the cluster file. It's only observed for ha-update.
+type Drift struct {
+	Unknown *Cause `json:",omitempty"` // why the host couldn't be compared
+
+	Differs   bool   // k0s has to restart, with other settings or to finish an update
+	Immutable *Cause `json:",omitempty"` // why one of these settings can't change on a running host
+	Running   bool   // k0s has a process
+	Bundles   bool   // an image bundle is among the files that differ
+
+	Version         string // of the running k0s, or else of its binary
+	Upgrade         string // the new version or local binary; empty if k0s stays the same
+	BadVersion      *Cause `json:",omitempty"` // why the host can't change to that version
+	Interrupted     bool   // an update has started, but not finished
+	PreviousVersion string // from before that update; empty if the host can't go back
+
+	NodeDiffers bool // its Node needs other labels or taints
+	Evicts      bool // one of the new taints evicts pods
+
+	// The other fields are for controllers.
+	WorkerConfig   bool        // a setting in k0s.yaml differs that workers get from the controllers
+	QuotaDiffers   bool        // etcd's quota or its raw arguments differ in k0s.yaml
+	Charts         []k0s.Chart // in its new k0s.yaml
+	InstallsCharts bool        // Helm is enabled after the update
+	Dynamic        bool        // it uses the ClusterConfig object after the update
+
+	// A repair changes neither k0s's version nor whether the cluster uses the ClusterConfig object.
+	Repairable    bool // other settings differ
+	RepairDynamic bool // it uses the object after a repair
+}
+
+// ClusterDrift says how the cluster as a whole differs from the cluster file. It's only observed for ha-update.
+type ClusterDrift struct {
+	Quota int64 // of etcd in the cluster file, in bytes; negative if there's no limit
+
+	// The other fields are about the ClusterConfig object of k0s's dynamic configuration.
+	Unknown      *Cause      `json:",omitempty"` // why it couldn't be compared
+	Exists       bool        // it exists, and k0s uses it after the update
+	Differs      bool        // it has to change
+	Immutable    *Cause      `json:",omitempty"` // why it can't change
+	WorkerConfig bool        // a setting differs that workers get from the controllers
+	Charts       []k0s.Chart // after the update
+}

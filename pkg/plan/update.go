@@ -1,0 +1,246 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// Update is the goal of ha-update: running hosts have the version and the settings in the cluster file.
+type Update struct {
+	Began     time.Time // when the command began
+	Restart   bool      // k0s has also restarted on all controllers since then, and the user's kubeconfigs are renewed
+	SkipDrain bool
+}
+
+// Checks of an update.
+const (
+	BalancerForwards  Check = "a load balancer without HAProxy hosts forwards all ports"
+	SettingsAreValid  Check = "k0s and its components accept the new settings, and the files that those name exist"
+	SecretsStayUsable Check = "every API server can read encrypted objects, during the update and after it"
+	UpgradeHasSource  Check = "the hosts can get the new k0s"
+	WorkersCanDrain   Check = "the pods of workers that get a new version can be evicted"
+)
+
+// next has one stage for each repair that the API needs, and then the update itself.
+func (g Update) next(s *health.Snapshot) Stage {
+	if stage, needed := g.repair(s); needed {
+		return stage
+	}
+	return g.update(s)
+}
+
+// update doesn't restart k0s anywhere until the new settings are checked. Workers come last, because a kubelet can't be
+// newer than the API servers. A stage with problems still has its actions, so that the user sees them before a repair.
+func (g Update) update(s *health.Snapshot) Stage {
+	stage, voters := rolloutStage(s, obstacles(s, "ha-update"))
+	healthy := len(stage.Problems) == 0
+	var (
+		newConfig   = ChangesWorkerConfig(s)
+		allWorkers  = stage.chooseUpdatedWorkers(s)
+		workers     = filter(allWorkers, func(w worker) bool { return w.Drift.Differs || newConfig })
+		controllers = inUpdateOrder(s, filter(voters, func(c controller) bool {
+			return c.Drift.Differs || g.Restart && !hasRestarted(c, g.Began)
+		}))
+		where = func(condition func(health.Drift) bool) On {
+			return on(filter(voters, func(c controller) bool { return condition(c.Drift) }),
+				filter(allWorkers, func(w worker) bool { return condition(w.Drift) })...)
+		}
+		drained = filter(workers, func(w worker) bool { return upgrades(w.Drift) && w.Drift.Running && !g.SkipDrain })
+		admins  = filter(s.Admins, func(a kube.Admin) bool {
+			return g.Restart || a.Expires.Sub(s.Taken) < health.RenewBefore
+		})
+		restart = UpdateControllers{Restart: restartOf(s, controllers), Renew: g.Restart}
+		object  = UpdateClusterConfig{Losses: lossesOf(s, voters, controllers)}
+	)
+	if !s.Drift.Differs {
+		restart.Losses = object.Losses
+	}
+
+	stage.add(StageK0s{On: where(upgrades)})
+	stage.addIf(beginsUpgrade(voters), BackUpBeforeUpgrade{})
+	stage.add(
+		CopyBundles{where(func(d health.Drift) bool { return d.Bundles })},
+		UpdateNodes{
+			On:      where(func(d health.Drift) bool { return d.NodeDiffers }),
+			Evicted: where(func(d health.Drift) bool { return d.Evicts }).Hosts,
+		},
+	)
+	stage.addIf(newConfig, MarkWorkers{on(nil, workers...)})
+	stage.addIf(s.Drift.Differs, object)
+	stage.add(restart)
+	stage.addIf(len(admins) > 0, RenewKubeconfigs{admins})
+	stage.add(UpdateWorkers{
+		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, NewConfig: newConfig,
+		BatchSize: batchSize(len(allWorkers)),
+	})
+	repaired := slices.ContainsFunc(voters, func(c controller) bool { return hasRestarted(c, g.Began) })
+	stage.addIf(len(stage.Actions) > 0 || repaired, ConfigMap, VerifyCluster{})
+
+	if healthy {
+		stage.refuse(checkDrift(s, voters, controllers, workers)...)
+		stage.Checks = append(stage.Checks, BalancerForwards, SettingsAreValid, SecretsStayUsable, UpgradeHasSource,
+			WorkersCanDrain)
+	}
+	return stage
+}
+
+// chooseUpdatedWorkers returns the workers that can be updated now. One worker must not block all other hosts.
+func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
+	var chosen []worker
+	for _, w := range s.Workers {
+		skip := func(list *[]Host, reason string) {
+			stage.warn(reason + ": continuing without this worker")
+			if !HostOf(w.Host).In(*list) {
+				*list = append(*list, HostOf(w.Host))
+			}
+		}
+		switch {
+		case s.WorkerOutOfService(w):
+			skip(&stage.Scope.Ignored, w.ID+" is out of service")
+		case w.SSH != nil:
+			skip(&stage.Scope.Ignored, w.SSH.Text)
+		case !w.Joined():
+			skip(&stage.Scope.Ignored, w.ID+": `kubectl ha-init` hasn't added it yet")
+		case w.Drift.Unknown != nil:
+			stage.refuse(w.Drift.Unknown.Err())
+		case !w.Starts() && !w.Drift.Interrupted: // someone may be working on the host
+			skip(&stage.Scope.Tolerated, w.ID+": k0s isn't running")
+		case w.Drift.BadVersion != nil:
+			skip(&stage.Scope.Ignored, w.Drift.BadVersion.Text)
+			stage.Incomplete = append(stage.Incomplete, LeftOut(w.Drift.BadVersion.Err()))
+		default:
+			chosen = append(chosen, w)
+		}
+	}
+	return chosen
+}
+
+// inUpdateOrder puts the controllers first that may not work, because no other one can restart until they do. etcd's
+// leader comes last, so that the leadership only moves once. If the others would deploy different workloads, k0s's
+// leader comes even later, so that its successor already has the new manifests and charts.
+func inUpdateOrder(s *health.Snapshot, controllers []controller) []controller {
+	order := func(c controller) int {
+		switch {
+		case c.K0sLeader: // it works, even if its update was interrupted
+			return 4
+		case c.Drift.Interrupted:
+			return 0
+		case !c.Running:
+			return 1
+		case c.MemberID != s.Etcd.Leader():
+			return 2
+		}
+		return 3
+	}
+	return slices.SortedStableFunc(slices.Values(controllers), func(a, b controller) int { return order(a) - order(b) })
+}
+
+// checkDrift returns the reasons why the controllers and workers can't get the settings in the cluster file.
+func checkDrift(s *health.Snapshot, voters, controllers []controller, workers []worker) []error {
+	causes := []*health.Cause{s.Drift.Unknown, s.Drift.Immutable}
+	for _, c := range voters {
+		causes = append(causes, c.Drift.Unknown)
+	}
+	for _, c := range controllers {
+		causes = append(causes, c.Drift.BadVersion, c.Drift.Immutable)
+	}
+	for _, w := range workers {
+		causes = append(causes, w.Drift.Immutable)
+	}
+	var problems []error
+	for _, cause := range filter(causes, func(cause *health.Cause) bool { return cause != nil }) {
+		problems = append(problems, cause.Err())
+	}
+	if len(controllers) == 0 {
+		return problems
+	}
+	for _, c := range controllers { // for a local binary, StageK0s checks the skew
+		if to, err := k0s.ParseVersion(c.Drift.Upgrade); err == nil {
+			problems = append(problems, CheckSkew(s, to))
+		}
+	}
+	return append(problems, health.ManifestsAfterUpdate(s).Errors()...)
+}
+
+// CheckSkew returns an error if the controllers' new version would be too new for a Node. That includes the Nodes that
+// this run upgrades, because the controllers come first, and a worker's upgrade can fail. Once a controller has the new
+// minor version, there's no rollback, so the run has to finish the upgrade.
+func CheckSkew(s *health.Snapshot, to k0s.Version) error {
+	var from k0s.Version
+	for _, c := range filter(s.Controllers, func(c controller) bool { return isVoter(c, s.Etcd.Members) }) {
+		if running, err := k0s.ParseVersion(c.Drift.Version); err == nil && from.Before(running) {
+			from = running
+		}
+	}
+	tooOld := health.TooOld(s.Objects.Nodes, to, s.Selection)
+	if to.Minor <= from.Minor || len(tooOld) == 0 {
+		return nil
+	}
+	names := tooOld[0].Hosts
+	return fmt.Errorf("can't upgrade to %s yet: %s would be more than one minor version behind, which k0s doesn't "+
+		"support\nIf you no longer need such a host, remove it: `%s`\n"+
+		"Otherwise, power it on, and make sure that it's in the cluster file. Set k0s back to %s in that file, and run `%s`",
+		to, health.List(names), s.Selection.Suggest("kubectl ha-eject "+names[0]), from,
+		s.Selection.Suggest("kubectl ha-update"))
+}
+
+// ChangesWorkerConfig reports whether a setting changes that workers get from the controllers. A worker only reads
+// those settings when k0s starts.
+func ChangesWorkerConfig(s *health.Snapshot) bool {
+	return s.Drift.WorkerConfig || slices.ContainsFunc(s.Controllers, func(c controller) bool {
+		return c.Drift.WorkerConfig && (isVoter(c, s.Etcd.Members) || !s.Etcd.HasQuorum())
+	})
+}
+
+func upgrades(d health.Drift) bool { return d.Upgrade != "" }
+
+// beginsUpgrade reports whether all voters get a new version, and none has had it yet. After that, it's too late for
+// the backup that undoes the upgrade.
+func beginsUpgrade(voters []controller) bool {
+	return len(voters) > 0 && !slices.ContainsFunc(voters, func(c controller) bool {
+		return !upgrades(c.Drift) || c.Drift.Interrupted && !k0s.SameVersion(c.Drift.PreviousVersion, c.Drift.Version)
+	})
+}
+
+// hasRestarted reports whether the command has restarted k0s on the controller.
+func hasRestarted(c controller, began time.Time) bool {
+	return !c.Restarted.IsZero() && !c.Restarted.Before(began)
+}
+
+// lossesOf returns the Helm releases that k0s uninstalls or downgrades once the ClusterConfig object has changed, and
+// some of the voters have restarted.
+func lossesOf(s *health.Snapshot, voters, restarting []controller) Losses {
+	var losses Losses
+	for _, c := range filter(voters, func(c controller) bool { return c.Drift.InstallsCharts }) {
+		charts := c.Drift.Charts
+		if c.Drift.Dynamic && s.Drift.Exists { // otherwise, k0s creates the object from k0s.yaml
+			charts = s.Drift.Charts
+		}
+		if HostOf(c.Host).In(on(restarting).Hosts) || c.Drift.Dynamic && s.Drift.Differs {
+			losses = losses.with(k0s.Losses(installedReleases(s), charts))
+		}
+	}
+	return losses
+}
+
+// installedReleases returns the releases from k0s's configuration. Without an API, it assumes that the charts in the
+// controllers' k0s.yaml are installed.
+func installedReleases(s *health.Snapshot) []k0s.Release {
+	if s.Objects.Unknown == nil {
+		return s.Objects.Releases
+	}
+	var releases []k0s.Release
+	for _, c := range s.Controllers {
+		for _, chart := range c.Workloads.Charts {
+			if r := (k0s.Release{Chart: chart}); c.Workloads.Static && !slices.Contains(releases, r) {
+				releases = append(releases, r)
+			}
+		}
+	}
+	return releases
+}

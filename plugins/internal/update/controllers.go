@@ -1,0 +1,56 @@
+package update
+
+import (
+	"context"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+)
+
+// UpdateClusterConfig carries out plan.UpdateClusterConfig.
+func (r *Updater) UpdateClusterConfig() step.Step {
+	cp, d := r.cp, r.Drift.Dynamic
+	return step.Step{
+		Detail: fixed([]string{drift.Table("kube-system/k0s:", d.Changes)}),
+		Run: func(ctx context.Context) error {
+			k, err := cp.API(ctx)
+			if err != nil {
+				return err
+			}
+			applied, err := cp.DesiredConfig(cp.Seed).ClusterWide().YAML()
+			if err != nil {
+				return err
+			}
+			return k.UpdateClusterConfig(ctx, d.Object, string(applied))
+		},
+	}
+}
+
+// UpdateControllers carries out plan.UpdateControllers.
+func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
+	cp, lb, updates := r.cp, r.op.LoadBalancer, r.updates(a.Hosts)
+	return step.Step{
+		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, false)) },
+		Run: func(ctx context.Context) error {
+			nodes, err := cp.Nodes(ctx)
+			if err != nil {
+				return err
+			}
+			for i, u := range updates {
+				restart := cp.Restart(u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
+				if a.Renew {
+					err = renewCustom(ctx, u.Controller, restart)
+				}
+				if err == nil {
+					err = newAttempt(cp, u, nodes).run(ctx, restart)
+				}
+				if err != nil {
+					return withRest(err, updates[i+1:])
+				}
+				u.Controller.Config = u.Config
+			}
+			return nil
+		},
+	}
+}

@@ -1,0 +1,163 @@
+// Package update carries out the actions and checks of plan.Update. It also compares the hosts with the cluster file,
+// and adds the result to the state. Package execute calls it.
+package update
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/node"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+)
+
+// Updater has the result of the latest comparison, for the plan that's made from it.
+type Updater struct {
+	Drift *drift.Drift // set by Compare
+
+	op      *operation.Operation
+	cp      *controlplane.ControlPlane
+	state   *health.Snapshot
+	drain   node.Options
+	release *machine.Release // set by CheckRelease
+}
+
+// New returns an updater for the hosts of an operation.
+func New(op *operation.Operation, drain node.Options) *Updater {
+	return &Updater{op: op, cp: op.ControlPlane, drain: drain}
+}
+
+// Compare compares all reachable hosts with the cluster file, and adds the result to the state. It changes nothing on
+// the hosts.
+func (r *Updater) Compare(ctx context.Context, s *health.Snapshot) {
+	op, cp := r.op, r.cp
+	d := drift.CompareHosts(ctx, cp, op.Workers, cp.Parallel)
+	d.CompareNodes(s.Objects.Nodes)
+	s.Admins, s.Drift = op.Admins(), health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config)}
+	if s.Objects.Unknown == nil { // otherwise, the request may hang
+		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
+		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)
+		s.Drift.Differs, s.Drift.WorkerConfig = len(d.Dynamic.Changes) > 0, hasWorkerConfig(d.Dynamic.Fields)
+		s.Drift.Immutable = machine.CauseOf(checkFields(d.Dynamic.Fields))
+	}
+	r.Drift, r.state = d, s
+	facts := r.facts()
+	var k0sLeader *controlplane.Controller
+	if len(health.LeaderChange(s)) > 0 && cp.Seed != nil && cp.Seed.Seen.Serving() {
+		k0sLeader = cp.K0sLeader(ctx)
+	}
+	for i := range s.Controllers {
+		c := &s.Controllers[i]
+		if m := cp.Find(c.ID); c.Listed && m.Inspected {
+			_, changed := withSettings(cp, m, quotaFields()...)
+			c.Drift, c.K0sLeader = facts[c.ID], m == k0sLeader
+			c.Drift.QuotaDiffers = len(changed) > 0
+		}
+	}
+	for i, w := range s.Workers {
+		s.Workers[i].Drift = facts[w.ID]
+	}
+}
+
+// facts returns the result of the comparison by health.Host.ID.
+func (r *Updater) facts() map[string]health.Drift {
+	all := map[string]health.Drift{}
+	for _, u := range r.Drift.Failed {
+		all[idOf(u)] = health.Drift{Unknown: machine.CauseOf(u.Unknown)}
+	}
+	for _, u := range r.Drift.Hosts() {
+		d := health.Drift{
+			Differs: len(u.Changes) > 0, Immutable: machine.CauseOf(u.At(checkImmutable(u))),
+			Running: len(u.Service.Args) > 0, Bundles: len(bundlesOf(u)) > 0,
+			Version: u.Service.Version, Upgrade: u.Upgrade, BadVersion: machine.CauseOf(u.At(checkVersion(u))),
+			Interrupted: u.Service.Interrupted, PreviousVersion: u.Service.PreviousVersion,
+		}
+		if u.Controller != nil {
+			repair := u.ForRepair(r.cp.KeptFlags())
+			d.WorkerConfig, d.Charts, d.Dynamic = hasWorkerConfig(u.Fields), k0s.Charts(u.Config), u.UsesObject()
+			d.InstallsCharts = (&k0s.Status{Args: u.Install.Flags}).InstallsCharts()
+			d.Repairable, d.RepairDynamic = len(repair.Changes) > 0, repair.UsesObject()
+		}
+		all[idOf(u)] = d
+	}
+	for _, n := range r.Drift.Nodes {
+		d := all[idOf(n.Host)]
+		d.NodeDiffers, d.Evicts = true, n.Evicts()
+		all[idOf(n.Host)] = d
+	}
+	return all
+}
+
+// hasWorkerConfig reports whether one of the fields is a setting that workers get from the controllers.
+func hasWorkerConfig(fields []config.Change) bool {
+	return slices.ContainsFunc(fields, func(c config.Change) bool {
+		return slices.ContainsFunc([]string{"spec.workerProfiles", "spec.featureGates",
+			"spec.network.nodeLocalLoadBalancing", "spec.images.pause", "spec.network.clusterDomain"},
+			func(prefix string) bool { return strings.HasPrefix(c.Path, prefix) })
+	})
+}
+
+func idOf(u *drift.Update) string { return u.Entry.Conn.ID() }
+
+func isAmong(u *drift.Update, hosts []plan.Host) bool { return plan.Host{ID: idOf(u)}.In(hosts) }
+
+// updates returns what has to change on the hosts of an action, in the same order.
+func (r *Updater) updates(hosts []plan.Host) []*drift.Update {
+	all := r.Drift.Hosts()
+	var found []*drift.Update
+	for _, h := range hosts {
+		if i := slices.IndexFunc(all, func(u *drift.Update) bool { return idOf(u) == h.ID }); i >= 0 {
+			found = append(found, all[i])
+		}
+	}
+	return found
+}
+
+// voters returns what has to change on each controller in the stage's scope, which may be nothing.
+func (r *Updater) voters() []*drift.Update {
+	return machine.Filter(r.Drift.Controllers, (*drift.Update).Works)
+}
+
+// controllers returns the connections to the hosts of an action, in the same order.
+func (r *Updater) controllers(hosts []plan.Host) []*controlplane.Controller {
+	found := make([]*controlplane.Controller, len(hosts))
+	for i, h := range hosts {
+		found[i] = r.cp.Find(h.ID)
+	}
+	return found
+}
+
+// withSettings returns a rollout.Change.Write that copies fields from the cluster file to k0s.yaml, and a line for each
+// field that differs. If none differs, both are empty.
+func withSettings(cp *controlplane.ControlPlane, m *controlplane.Controller, paths ...string) (step.Step, []string) {
+	if m.Config == nil { // RestartFailed replaces an invalid file as a whole
+		return step.Step{}, nil
+	}
+	object := m.Config.WithFieldsOf(cp.File.Cluster.K0s.Config, paths...)
+	var lines []string
+	for _, c := range cp.File.Cluster.K0s.Changes(object, m.Config, nil) {
+		lines = append(lines, fmt.Sprintf("%s: k0s.yaml: %s", m.Name(), c))
+	}
+	if len(lines) == 0 {
+		return step.Step{}, nil
+	}
+	return m.ChangeConfig(object), lines
+}
+
+// eachWithSettings calls withSettings for controllers that are about to restart.
+func (r *Updater) eachWithSettings(hosts []plan.Host, paths ...string) (writes []step.Step, lines []string) {
+	for _, m := range r.controllers(hosts) {
+		write, changed := withSettings(r.cp, m, paths...)
+		writes, lines = append(writes, write), append(append(lines, changed...), m.Name()+": restart k0s")
+	}
+	return writes, lines
+}

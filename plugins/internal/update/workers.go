@@ -1,0 +1,75 @@
+package update
+
+import (
+	"context"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
+)
+
+// MarkWorkers carries out plan.MarkWorkers.
+func (r *Updater) MarkWorkers(a plan.MarkWorkers) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		return each(ctx, r.cp.Settings, r.updates(a.Hosts), func(ctx context.Context, u *drift.Update) error {
+			return u.K0s.KeepPrevious(ctx, u.ServiceName())
+		})
+	}}
+}
+
+// UpdateWorkers carries out plan.UpdateWorkers.
+func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
+	return step.Step{
+		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, a.NewConfig)) },
+		Run: func(ctx context.Context) error {
+			nodes, err := r.cp.Nodes(ctx)
+			if err != nil {
+				return err
+			}
+			return inBatches(ctx, r.updates(a.Hosts), a.BatchSize, func(ctx context.Context, u *drift.Update) error {
+				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), isAmong(u, a.Drain))
+			})
+		},
+	}
+}
+
+// inBatches calls update for the workers, and stops after a batch with an error. Until the new settings work
+// on one worker, each batch only has one. If update continues without a worker, the others continue.
+func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
+	update func(context.Context, *drift.Update) error) error {
+	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Part != machine.Failed })
+	for size := 1; len(rest) > 0; {
+		batch := rest[:min(size, len(rest))]
+		rest = rest[len(batch):]
+		if err := host.Each(ctx, batch, 0, update); err != nil {
+			return withRest(err, rest)
+		}
+		if batch[0].Part != machine.Failed {
+			size = batchSize
+		}
+	}
+	return nil
+}
+
+// updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that
+// can't be drained, the run continues without the worker.
+func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool) error {
+	restart := &rollout.Rollout{
+		Host:   rollout.Host{Name: a.Name()},
+		Change: rollout.Change{Apply: step.Step{Title: "restarting k0s", Run: a.RestartK0s}},
+	}
+	if a.node.Name != "" {
+		restart.Host.Drain = controlplane.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain)
+	}
+	err := a.run(ctx, restart)
+	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the previous settings don't work either
+	if err == nil || ctx.Err() != nil || restart.Tried() && !wasBroken {
+		return err
+	}
+	r.cp.ContinueWithout(a.Machine, err)
+	return nil
+}

@@ -39,7 +39,7 @@ func (o *Options) defrag(ctx context.Context) error {
 	}
 	defer conn.close()
 	if blocksClients(c.Etcd) {
-		if done, err := o.defragOutOfService(ctx, c); done || err != nil {
+		if done, err := o.defragOutOfService(ctx); done || err != nil {
 			return err
 		}
 	}

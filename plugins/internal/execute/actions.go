@@ -91,6 +91,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return operation.RenewKubeconfigs("", cp, a.Admins)
 	case plan.UpdateWorkers:
 		return e.found.update.UpdateWorkers(a)
+	case plan.RestartAndDefragment:
+		return e.restartAndDefragment(a)
 
 	// Repairing before an update.
 	case plan.RenewCertificates:

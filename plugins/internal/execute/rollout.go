@@ -22,6 +22,8 @@ func (e *Executor) observeForGoal(ctx context.Context) error {
 	case plan.Update:
 		e.observeRestarts()
 		return cmp.Or(e.observeDrift(ctx), ctx.Err())
+	case plan.OfflineDefrag:
+		e.observeRestarts()
 	case plan.StartMaintenance, plan.EndMaintenance:
 		e.observeServers(ctx, e.state)
 	case plan.Reboot:

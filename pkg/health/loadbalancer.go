@@ -22,6 +22,10 @@ type LoadBalancer struct {
 	KeepalivedStopped bool `json:",omitempty"`
 	// Setup is nil if the host couldn't be inspected.
 	Setup *BalancerSetup `json:",omitempty"`
+
+	// Only observed for reboots and maintenance.
+	Active bool   `json:",omitempty"` // clients use it now
+	Worker string `json:",omitempty"` // ID of the worker on the same host
 }
 
 // BalancerSetup is what kubectl-ha's files on a load balancer say about their cluster.

@@ -27,6 +27,7 @@ type Snapshot struct {
 	Objects     *Objects     `json:",omitempty"`
 	Settings    *Settings    `json:",omitempty"`
 	Admins      []kube.Admin `json:",omitempty"` // in the user's kubeconfigs
+	Drift       ClusterDrift `json:",omitzero"`
 }
 
 // Cause says why a part doesn't work, or why its state is unknown. A nil *Cause means that the part works.
@@ -75,6 +76,13 @@ type Host struct {
 	Folders          k0s.Folders   `json:",omitzero"` // in its entry
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
+
+	Drift Drift `json:",omitzero"`
+
+	// Only observed for reboots and maintenance.
+	BootID        string   `json:",omitempty"`
+	KnownAs       []string `json:",omitempty"` // other names and addresses that the user can call it
+	RebootUnknown *Cause   `json:",omitempty"` // why NeedsReboot is unknown
 }
 
 // Starts reports whether k0s's service runs, or tries to start.
@@ -134,6 +142,11 @@ type Controller struct {
 
 	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
 	Updating   bool            `json:",omitempty"` // it still has the previous settings of an update, for a rollback
+
+	// Restarted is when this command has restarted k0s there, on this machine's clock. It's only set for plans.
+	Restarted time.Time `json:",omitzero"`
+	// K0sLeader says that it applies manifests and charts now. It's only observed if the others would apply other ones.
+	K0sLeader bool `json:",omitempty"`
 
 	Uptime       time.Duration // of k0s's process; 0 if it's unknown
 	LockedBy     string        // who runs a command that has locked the host
@@ -234,6 +247,11 @@ type Endpoint struct {
 	Reach *Cause `json:",omitempty"` // why the API doesn't respond there
 	// Unicast says that k0s's own load balancing needs the addresses of all controllers in each k0s.yaml.
 	Unicast bool `json:",omitempty"`
+	// RestartEffect says what clients notice while one of several controllers restarts. It's empty if they just use the
+	// others. Like FailsOver, it's only observed for plans.
+	RestartEffect string `json:",omitempty"`
+	// FailsOver says that keepalived moves the address between the load balancers.
+	FailsOver bool `json:",omitempty"`
 
 	Balancers      []LoadBalancer  `json:",omitempty"`
 	VirtualAddress *VirtualAddress `json:",omitempty"`

@@ -1,0 +1,135 @@
+package update
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// CheckSettings returns the reasons why k0s wouldn't work with its new settings on the controllers.
+func (r *Updater) CheckSettings(ctx context.Context, p plan.Plan) []error {
+	a, _ := plan.Find[plan.UpdateControllers](p)
+	affected := r.updates(a.Hosts)
+	validated := machine.Filter(drift.Changed(affected), func(u *drift.Update) bool {
+		return u.Upgrade == "" // otherwise, StageK0s validates the settings with the new binary
+	})
+	if voters := r.voters(); len(r.Drift.Dynamic.Fields) > 0 && len(voters) > 0 {
+		if affected = voters; !slices.Contains(validated, voters[0]) {
+			validated = append(validated, voters[0])
+		}
+	}
+	invalid := machine.Each(ctx, validated, r.cp.Parallel, func(ctx context.Context, u *drift.Update) error {
+		return checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
+	})
+	return machine.Problems(errors.Join(invalid, machine.Each(ctx, affected, r.cp.Parallel, checkFiles)))
+}
+
+// checkFiles returns an error if a controller would lack a file that its new k0s.yaml names.
+func checkFiles(ctx context.Context, u *drift.Update) error {
+	if len(u.Entry.Hooks.BeforeUpgrade) > 0 { // a hook may create the file
+		return nil
+	}
+	return u.Controller.CheckFiles(ctx, u.Config, u.PlannedFiles())
+}
+
+// checkVersion returns an error if a host can't change to its new version.
+func checkVersion(u *drift.Update) error {
+	if to, err := k0s.ParseVersion(u.Upgrade); err == nil { // the version of a local binary isn't known yet
+		return u.CheckUpgrade(to)
+	}
+	return nil
+}
+
+// checkImmutable returns an error if a setting differs that can't change on a running host.
+func checkImmutable(u *drift.Update) error {
+	if len(u.Service.Args) == 0 {
+		return checkFields(u.Fields)
+	}
+	const fix = "correct the cluster file, or remove the host with `kubectl ha-eject` and add it again"
+	running, wanted := k0s.Status{Args: u.Service.Args}, k0s.Status{Args: u.Install.Args()}
+	name := cmp.Or((&config.HostEntry{InstallFlags: running.Args}).NodeName(), u.Name())
+	switch {
+	case running.KubeletRootDir() != wanted.KubeletRootDir():
+		return errors.New("kubeletRootDir can't change on a running host: " + fix)
+	case u.Entry.RunsKubelet() && name != u.NodeName():
+		return fmt.Errorf("its Node can't be renamed from %s to %s: %s", name, u.NodeName(), fix)
+	case providerID(running.Args) != providerID(wanted.Args):
+		return errors.New("the provider ID of a Node can't change: " + fix)
+	case running.EnablesWorker() && !wanted.EnablesWorker():
+		return errors.New("it runs pods, so its role can't change to controller: " + fix)
+	case running.Disables(controlplane.Konnectivity) != wanted.Disables(controlplane.Konnectivity):
+		return errors.New("this command can't turn konnectivity on or off: correct --disable-components in the cluster file")
+	}
+	return checkFields(u.Fields)
+}
+
+func providerID(flags []string) string {
+	args, _ := config.KubeletArgs(flags)
+	for _, arg := range args {
+		if id, found := strings.CutPrefix(arg, "--provider-id="); found {
+			return id
+		}
+	}
+	return ""
+}
+
+// checkFields returns an error if a field changes that k0s only reads when it creates a cluster.
+func checkFields(changes []config.Change) error {
+	fixed := []string{
+		"spec.network.podCIDR", "spec.network.serviceCIDR", "spec.network.provider",
+		"spec.network.primaryAddressFamily", "spec.storage.type",
+		"spec.network.dualStack.enabled", "spec.network.dualStack.IPv6podCIDR", "spec.network.dualStack.IPv6serviceCIDR",
+		"spec.network.controlPlaneLoadBalancing.enabled", "spec.api.ca.expiresAfter", "spec.storage.etcd.ca.expiresAfter",
+	}
+	for _, c := range changes {
+		if slices.Contains(fixed, c.Path) {
+			return fmt.Errorf("%s can't change from %s to %s in a running cluster: correct the cluster file", c.Path,
+				cmp.Or(c.Before, "its default"), cmp.Or(c.After, "its default"))
+		}
+	}
+	return nil
+}
+
+// checkConfig lets a k0s binary validate the new k0s.yaml, and starts the components with their new arguments and
+// --version. With that flag, a component only checks its arguments.
+func checkConfig(ctx context.Context, u *drift.Update, binary string, components []config.ComponentArgs) error {
+	text, err := u.Config.YAML()
+	if err != nil {
+		return err
+	}
+	validate := []string{binary, "config", "validate", "--config", "-"}
+	for _, gates := range u.Entry.FlagValues("--feature-gates") { // some settings need one, such as a network with only IPv6
+		validate = append(validate, "--feature-gates="+gates)
+	}
+	if _, err := u.Conn.Output(ctx, shell.Exec(validate...), bytes.NewReader(text)); err != nil {
+		return fmt.Errorf("k0s refuses spec.k0s.config: %w", reason(err))
+	}
+	for _, c := range components {
+		program := path.Join(u.Entry.DataDirOrDefault(), "bin", c.Component) // k0s doesn't unpack disabled components
+		if err := u.Conn.Script(ctx, shell.Format("[ ! -x %[1]s ] || %[1]s %[2]s --version", program, c.Args)); err != nil {
+			return fmt.Errorf("%s refuses %s: %w", c.Component, c.Path, reason(err))
+		}
+	}
+	return nil
+}
+
+// reason shortens the error of a program to its own message.
+func reason(err error) error {
+	if _, text, found := strings.Cut(err.Error(), "Error: "); found {
+		return errors.New(text)
+	}
+	return err
+}

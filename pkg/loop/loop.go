@@ -1,8 +1,8 @@
 // Package loop runs a plan. It's the same for all goals, and for real and simulated clusters:
 //
-//	observe ─► plan ─► check ─► the user confirms ─► lock ─► observe ─► plan ─► execute one stage
-//	                                                            ▲                       │
-//	                                                            └───────────────────────┘
+//	observe ─► plan ─► check ─► the user confirms ─► lock ─► observe ─► plan ─► check ─► execute one stage
+//	                                                            ▲                                │
+//	                                                            └────────────────────────────────┘
 //
 // An interrupted command continues because the next run plans from what it finds.
 package loop
@@ -10,7 +10,6 @@ package loop
 import (
 	"context"
 	"errors"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -46,7 +45,7 @@ func Plan(ctx context.Context, cluster Cluster, goal plan.Goal) (plan.Plan, erro
 }
 
 // Apply reaches the goal of a plan that the user has confirmed. It holds the locks until its end. After it has locked,
-// and after each stage, it plans again. If the new plan has a consequence that the user hasn't seen, Apply returns a
+// and after each stage, it plans and checks again. If the new plan has a consequence that the user hasn't seen, Apply returns a
 // *ChangedError.
 func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.Plan) error {
 	defer cluster.Unlock()
@@ -64,10 +63,8 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 		if len(p) == 0 {
 			return nil
 		}
-		if len(done) > 0 || !samePreconditions(p[0], confirmed[0]) {
-			if err := cluster.Check(ctx, p[0]); err != nil {
-				return err
-			}
+		if err := cluster.Check(ctx, p[0]); err != nil {
+			return err
 		}
 		if unseen := p.Unseen(confirmed); len(unseen) > 0 {
 			return &ChangedError{Unseen: unseen}
@@ -83,12 +80,6 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 		}
 		done = append(done, p[0])
 	}
-}
-
-// samePreconditions reports whether the checks of a stage also count for another one.
-func samePreconditions(stage, checked plan.Stage) bool {
-	return len(stage.Problems) == 0 && slices.Equal(stage.Checks, checked.Checks) &&
-		reflect.DeepEqual(stage.Scope, checked.Scope) && sameActions(stage, checked)
 }
 
 // sameActions reports whether two stages do the same things to the same hosts.

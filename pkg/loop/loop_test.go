@@ -98,7 +98,7 @@ func (c *scripted) run(ctx context.Context) error {
 
 // The calls of a recovery with two stages, and the positions of those that tests change.
 const (
-	twoStages = "observe check lock observe lock execute observe check lock execute unlock"
+	twoStages = "observe check lock observe check lock execute observe check lock execute unlock"
 
 	afterLock       = 3
 	afterFirstStage = 6
@@ -132,11 +132,11 @@ func TestLoop(t *testing.T) {
 		result func(error) bool
 	}{
 		"nothing to do":                {survivors(3), nil, "observe", is(nil)},
-		"one stage":                    {survivors(1), nil, "observe check lock observe lock execute unlock", is(nil)},
+		"one stage":                    {survivors(1), nil, "observe check lock observe check lock execute unlock", is(nil)},
 		"locks are held across stages": {survivors(2), nil, twoStages, is(nil)},
 		"a problem of the first stage": {stopped, nil, "observe check", says("cp2")},
 		"a problem of a later stage doesn't block the first": {
-			bypassing, nil, "observe check lock observe lock execute observe check unlock", says("externalAddress"),
+			bypassing, nil, "observe check lock observe check lock execute observe check unlock", says("externalAddress"),
 		},
 		"the goal is reached during the question": {
 			survivors(2), map[int]func(*scripted) error{afterLock: becomes(survivors(3))},
@@ -155,15 +155,15 @@ func TestLoop(t *testing.T) {
 				c.state.Endpoint = &health.Endpoint{Unicast: true}
 				return nil
 			}},
-			"observe check lock observe lock execute observe check unlock", stopsBefore("cp1"),
+			"observe check lock observe check lock execute observe check unlock", stopsBefore("cp1"),
 		},
 		"no progress": {
 			survivors(2), map[int]func(*scripted) error{afterFirstStage: becomes(survivors(2))},
-			"observe check lock observe lock execute observe check unlock", is(ErrNoProgress),
+			"observe check lock observe check lock execute observe check unlock", is(ErrNoProgress),
 		},
 		"a lost lock ends later stages": {
 			survivors(2), map[int]func(*scripted) error{afterFirstStage: func(c *scripted) error { c.lose(); return nil }},
-			"observe check lock observe lock execute observe unlock", is(context.Canceled),
+			"observe check lock observe check lock execute observe unlock", is(context.Canceled),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -52,14 +52,6 @@ func (o *Options) defrag(ctx context.Context) error {
 	})
 }
 
-func defragPlan(s etcd.State) []string {
-	var lines []string
-	for _, m := range etcd.DefragmentOrder(s) {
-		lines = append(lines, defragLine(s, m))
-	}
-	return lines
-}
-
 func defragLine(s etcd.State, m etcd.Member) string {
 	status := s.Views[m.ID].Status
 	return fmt.Sprintf("defragment %s: %s, %s in use", m, sizeText(status.DBSize), sizeText(status.DBInUse))

@@ -80,11 +80,6 @@ func (cp *ControlPlane) NoQuorum(s *health.Snapshot) []error {
 	return health.NoQuorum(s)
 }
 
-// nonVoters returns the controllers that still have to join.
-func (cp *ControlPlane) nonVoters() []*Controller {
-	return machine.Filter(cp.Controllers(), func(m *Controller) bool { return !m.Voter })
-}
-
 // MarkVoters sets Controller.Voter and Machine.ControllerVersion.
 func (cp *ControlPlane) MarkVoters(members []etcd.Member) {
 	for _, m := range cp.Controllers() {

@@ -10,7 +10,6 @@ import (
 
 	"k8s.io/client-go/util/cert"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
@@ -127,14 +126,4 @@ func (cp *ControlPlane) WriteAddress(ctx context.Context, m *Controller) error {
 func (cp *ControlPlane) DetailAddress(ctx context.Context, m *Controller) ([]string, error) {
 	object, _ := cp.WithAddresses(m.Config, m)
 	return m.DetailConfig(ctx, object, "use the address "+m.Address.String())
-}
-
-// LeaveOut ignores the controllers that are neither members nor wanted. If wanted is empty, all of them are wanted.
-func (cp *ControlPlane) LeaveOut(members []etcd.Member, wanted []*config.HostEntry) {
-	for _, m := range slices.Concat(cp.Controllers(), cp.Unreachable()) {
-		known := m.Inspected || m.Entry.Address() != "" // the file may only name an interface
-		if len(wanted) > 0 && known && !slices.Contains(wanted, m.Entry) && !slices.ContainsFunc(members, m.Runs) {
-			m.Part = machine.Ignored
-		}
-	}
 }

@@ -86,11 +86,6 @@ func UpdatePeers(title string, cp *ControlPlane) step.Step {
 	}
 }
 
-// ChangesPeers reports whether UpdatePeers has work to do once all controllers have joined.
-func (cp *ControlPlane) ChangesPeers() bool {
-	return len(cp.withOldPeers()) > 0
-}
-
 // withOldPeers returns the controllers whose k0s.yaml doesn't list all others.
 func (cp *ControlPlane) withOldPeers() []*Controller {
 	if !cp.File.LoadBalancer.CPLB {

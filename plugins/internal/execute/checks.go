@@ -23,7 +23,6 @@ func (e *Executor) Check(ctx context.Context, stage plan.Stage) error {
 	for _, text := range stage.Warnings {
 		e.op.Settings.Report.Warn(text)
 	}
-	e.found.outdated = false
 	problems := slices.Concat(stage.Problems, e.runChecks(ctx, stage))
 	switch {
 	case ctx.Err() != nil: // then the checks have failed, too

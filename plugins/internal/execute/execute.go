@@ -53,8 +53,6 @@ type findings struct {
 	syncer  *syncerinstall.Installation
 	restore restoration
 	update  *update.Updater
-	// outdated is set if another command has run since the checks. The same actions may need other findings now.
-	outdated bool
 }
 
 // progress is what the run has done so far.
@@ -226,11 +224,6 @@ func (e *Executor) failedWorkers() []error {
 // Execute implements loop.Cluster.
 func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	stage := p[0]
-	if e.found.outdated {
-		if err := e.Check(ctx, stage); err != nil {
-			return err
-		}
-	}
 	if err := e.use(stage.Scope); err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -99,9 +100,6 @@ func TestChecksRunAgainAfterAnotherCommand(t *testing.T) {
 	site.Hosts[cp1IP].State.K0sVersion = upgraded
 	answerOn(site.Hosts[cp1IP], " status -o json",
 		`{"Version":"`+upgraded+`","Role":"controller","ClusterConfig":{"spec":{"api":{"externalAddress":"`+balancerIP+`"}}}}`)
-	if err := site.api.RecordOperation(t.Context()); err != nil {
-		t.Fatal(err)
-	}
 	if err := loop.Apply(t.Context(), e, plan.Join{}, p); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), upgraded) {
 		t.Errorf("got %v", err)
 	}
@@ -116,5 +114,28 @@ func TestAnInterruptedCheckIsNotARefusal(t *testing.T) {
 	cancel()
 	if err := e.Check(ctx, p[0]); cli.ExitCode(err) != cli.ExitInterrupted {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A locked host means that another command is running. That's true for every host, because commands may use different ones.
+func TestLockTakesAllHosts(t *testing.T) {
+	for address, c := range map[string]struct {
+		lock error
+		code int
+	}{
+		"":         {nil, cli.ExitDone},
+		cp1IP:      {machinetest.ErrBroken, cli.ExitError},
+		cp2IP:      {machinetest.HeldLock(), cli.ExitRetry},
+		balancerIP: {machinetest.HeldLock(), cli.ExitRetry},
+	} {
+		site := newFakeSite(t, 3)
+		if address != "" {
+			site.Hosts[address].LockErr = c.lock
+		}
+		e := site.executor()
+		_, err := e.Lock(t.Context(), plan.Stage{Scope: plan.Scope{WithoutAPI: true}})
+		if e.Unlock(); cli.ExitCode(err) != c.code {
+			t.Errorf("%s: got %v", address, err)
+		}
 	}
 }

@@ -43,9 +43,6 @@ func (e *Executor) lock(ctx context.Context, withLease bool) error {
 			return err
 		}
 	}
-	if !l.hosts && withLease { // this command's own Lease would hide the previous one
-		e.found.outdated = e.op.CheckUpToDate(ctx) != nil
-	}
 	if !l.lease && withLease {
 		locked, release, err := e.op.LockLease(ctx)
 		if err != nil {

@@ -1,5 +1,5 @@
-// Package operation runs a command that changes a control plane: it connects to the hosts, locks them, and runs the
-// steps.
+// Package operation connects to the hosts in a cluster file, and observes them. It also has the flags that all commands
+// share.
 package operation
 
 import (
@@ -27,7 +27,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Operation is one run of a command that changes a control plane.
+// Operation is the connections of one command to its hosts.
 type Operation struct {
 	Options      *Options
 	Settings     *machine.Settings
@@ -40,11 +40,9 @@ type Operation struct {
 	started   time.Time
 	began     time.Time // when it began to observe the hosts; later than started after Reconnect
 	connect   controlplane.Connectors
-	retry     machine.ConnectFunc     // for hosts that were unreachable before
-	expired   []string                // what Settle has waited for in vain
-	unlock    func()                  // nil unless Run holds the locks
-	lose      context.CancelCauseFunc // ends Run
-	remaining []string                // what the user has to do after the run
+	retry     machine.ConnectFunc // for hosts that were unreachable before
+	expired   []string            // what Settle has waited for in vain
+	remaining []string            // what the user has to do after the run
 }
 
 // Connect connects to all hosts in o.Cluster, and observes the control plane until it has settled. It changes nothing.
@@ -201,40 +199,6 @@ func (op *Operation) IfComplete(servers loadbalancer.Servers) loadbalancer.Serve
 	return servers
 }
 
-// Run warns about problems of the syncer, asks for confirmation, locks the control plane, and runs the steps. Then it
-// prints the summary. The function confirm can be nil. With --dry-run, Run only prints the steps.
-func (op *Operation) Run(ctx context.Context, steps []step.Step, confirm func(context.Context, *cli.Confirmer) error,
-	summary func(out io.Writer, result step.Result)) error {
-	o, reporter := op.Options, op.Settings.Report
-	synced := op.FindSyncer(ctx)
-	if o.DryRun == "client" {
-		return op.printPlan(ctx, steps)
-	}
-	if confirm != nil {
-		if err := confirm(ctx, o.Confirmer()); err != nil {
-			return err
-		}
-	}
-	locked, lose := context.WithCancelCause(ctx)
-	defer lose(nil)
-	op.lose = lose
-	if err := op.hold(locked); err != nil {
-		return err
-	}
-	defer op.release()
-	result, err := step.Run(locked, steps, reporter)
-	if err != nil {
-		return Explain(err, context.Cause(locked))
-	}
-	op.Record(locked)
-	if synced {
-		op.AwaitObjects(locked)
-		op.release()
-		op.AwaitSyncer(ctx)
-	}
-	return op.Finish(result, summary)
-}
-
 // Explain adds to the error of a step why the run's context has ended, or else what to do about a lost connection.
 func Explain(err, cause error) error {
 	if cause != nil && !errors.Is(err, cause) {
@@ -246,37 +210,18 @@ func Explain(err, cause error) error {
 	return err
 }
 
-// hold takes the locks for Run, until release.
-func (op *Operation) hold(ctx context.Context) error {
-	locked, unlock, err := op.lock(ctx, op.lockLease)
-	if err != nil {
-		return err
-	}
-	stop := context.AfterFunc(locked, func() { op.lose(context.Cause(locked)) })
-	op.unlock = func() {
-		stop()
-		unlock()
-	}
-	return nil
-}
-
-func (op *Operation) release() {
-	if op.unlock != nil {
-		op.unlock()
-		op.unlock = nil
-	}
-}
-
 // Finish prints the summary and what's left to do. It returns an error if the run has continued without workers.
 func (op *Operation) Finish(result step.Result, summary func(io.Writer, step.Result)) error {
-	err := op.end(result, func(result step.Result) {
-		summary(op.Options.Out, result)
-		printRemaining(op.Options.Out, op.remaining)
-	})
-	return errors.Join(err, op.Failures())
+	if err := op.Settings.Report.Close(); err != nil {
+		return err
+	}
+	result.Elapsed = time.Since(op.started)
+	summary(op.Options.Out, result)
+	printRemaining(op.Options.Out, op.remaining)
+	return op.Failures()
 }
 
-// Record lets commands that overlap with this one notice that their checks are outdated. The work is done, so errors
+// Record lets commands that overlap with this one notice that their problems are outdated. The work is done, so errors
 // don't matter.
 func (op *Operation) Record(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, leaseTimeout)
@@ -286,19 +231,9 @@ func (op *Operation) Record(ctx context.Context) {
 	}
 }
 
-// end ends the progress output and prints the summary.
-func (op *Operation) end(result step.Result, summary func(step.Result)) error {
-	if err := op.Settings.Report.Close(); err != nil {
-		return err
-	}
-	result.Elapsed = time.Since(op.started)
-	summary(result)
-	return nil
-}
-
 // Close ends the progress output and closes all connections.
 func (op *Operation) Close() {
-	_ = op.Settings.Report.Close() // Run has already returned its error
+	_ = op.Settings.Report.Close() // Finish has already returned its error
 	op.disconnect()
 }
 
@@ -306,55 +241,6 @@ func (op *Operation) disconnect() {
 	op.ControlPlane.Close()
 	op.LoadBalancer.Close()
 	machine.Close(op.Workers...)
-}
-
-// lock keeps other commands and the syncer from changing the control plane. Other commands respect a lock file on the
-// controllers, which also works without a running control plane, and a Lease in a running cluster. The syncer respects
-// the Lease, too. A lock file on each load balancer host makes sure that the syncer has finished its last change. The
-// returned context ends if the Lease is lost.
-func (op *Operation) lock(ctx context.Context, lockLease locker) (locked context.Context, unlock func(), err error) {
-	unlockControllers, err := op.ControlPlane.Lock(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	locked, release, err := lockLease(ctx)
-	if err != nil {
-		unlockControllers()
-		return nil, nil, err
-	}
-	unlockBalancers, err := op.LockBalancers(ctx)
-	if err != nil {
-		release()
-		unlockControllers()
-		return nil, nil, err
-	}
-	return locked, func() {
-		unlockBalancers()
-		release()
-		unlockControllers()
-	}, nil
-}
-
-// locker takes a lock. The returned context ends if the lock is lost.
-type locker func(context.Context) (locked context.Context, release func(), err error)
-
-func noLease(ctx context.Context) (context.Context, func(), error) { return ctx, func() {}, nil }
-
-// lockLease is like LockLease, but refuses if another command has run since this one observed the hosts.
-func (op *Operation) lockLease(ctx context.Context) (locked context.Context, release func(), err error) {
-	if err := op.CheckUpToDate(ctx); err != nil {
-		return nil, nil, cli.Refuse("%w", err)
-	}
-	return op.LockLease(ctx)
-}
-
-// CheckUpToDate returns an error if another command has run since this one observed the hosts, or if the Lease is
-// unreadable. Without a running control plane, it returns nil.
-func (op *Operation) CheckUpToDate(ctx context.Context) error {
-	if k, err := op.ControlPlane.API(ctx); err == nil {
-		return k.CheckNoOperationSince(ctx, op.began)
-	}
-	return nil
 }
 
 // CheckUnlocked returns an error if another command has held the Lease since this one observed the hosts.
@@ -371,7 +257,7 @@ func (op *Operation) CheckUnlocked(ctx context.Context) error {
 func (op *Operation) LockLease(ctx context.Context) (locked context.Context, release func(), err error) {
 	k, err := op.ControlPlane.API(ctx)
 	if errors.Is(err, controlplane.ErrNotRunning) {
-		return noLease(ctx)
+		return ctx, func() {}, nil
 	}
 	if err != nil {
 		return nil, nil, err

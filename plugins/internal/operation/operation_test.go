@@ -3,7 +3,6 @@ package operation
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -20,7 +19,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
@@ -106,16 +104,12 @@ func running(t *testing.T, api *kube.Cluster) (*machinetest.World, *Operation) {
 }
 
 func TestSyncerProblemsAreShown(t *testing.T) {
-	_, op := running(t, apiWith())
-	if op.FindSyncer(t.Context()) {
-		t.Error("found a syncer, but there's none")
-	}
 	w, op := running(t, apiWith(`{"loadBalancer":"10.10.4.10:22","result":"success"}`,
 		`{"loadBalancer":"10.10.4.11:22","result":"postponed","message":"by us"}`,
 		`{"loadBalancer":"10.10.4.13:22","result":"busy","message":"by us"}`,
 		`{"loadBalancer":"10.10.4.12:22","result":"refused","message":"the markers are broken","since":"2026-01-02T03:04:05Z"}`))
-	found := op.FindSyncer(t.Context())
-	if got := w.Said(); !found || strings.Count(got, "the syncer reports") != 1 ||
+	op.WarnOfSyncerProblems(op.Snapshot.Objects.Syncer)
+	if got := w.Said(); strings.Count(got, "the syncer reports") != 1 ||
 		!strings.Contains(got, "10.10.4.12:22") || !strings.Contains(got, "refused: the markers are broken") {
 		t.Errorf("got %s", got)
 	}
@@ -164,30 +158,6 @@ func TestAwaitObjects(t *testing.T) {
 				}
 			})
 		})
-	}
-}
-
-// A locked host means that another command is running. That's true for every host, because commands may use different ones.
-func TestRunLocksAllHosts(t *testing.T) {
-	for address, c := range map[string]struct {
-		lock error
-		code int
-	}{
-		"":           {nil, cli.ExitDone},
-		"10.10.0.2":  {machinetest.ErrBroken, cli.ExitError},
-		"10.10.1.2":  {machinetest.HeldLock(), cli.ExitRetry},
-		"10.10.4.10": {machinetest.HeldLock(), cli.ExitRetry},
-	} {
-		w := machinetest.New(t, machinetest.ClusterFile)
-		if address != "" {
-			w.Hosts[address].LockErr = c.lock
-		}
-		ran := false
-		steps := []step.Step{{ID: "x", Run: func(context.Context) error { ran = true; return nil }}}
-		err := inspected(t, w, nil, nil).Run(t.Context(), steps, nil, func(io.Writer, step.Result) {})
-		if cli.ExitCode(err) != c.code || ran != (c.code == cli.ExitDone) {
-			t.Errorf("%s: got %v, ran %v", address, err, ran)
-		}
 	}
 }
 

@@ -2,6 +2,7 @@ package operation
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -118,7 +119,8 @@ func TestDryRunHidesSkippedSteps(t *testing.T) {
 	} {
 		streams, _, out, _ := genericiooptions.NewTestIOStreams()
 		op := &Operation{Options: &Options{IOStreams: streams, Verbose: verbose}, command: "kubectl ha-init"}
-		err := op.printPlan(t.Context(), []step.Step{skipped, {Title: "Verify"}})
+		planned, err := step.Plan(t.Context(), []step.Step{skipped, {Title: "Verify"}})
+		err = errors.Join(err, op.PrintPlanned(planned))
 		if err != nil || out.String() != "kubectl ha-init\n"+want {
 			t.Errorf("-v=%v: got %v\n%s", verbose, err, out)
 		}

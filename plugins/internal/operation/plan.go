@@ -1,7 +1,6 @@
 package operation
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"strings"
@@ -11,15 +10,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
-
-// printPlan prints the steps that the command would run.
-func (op *Operation) printPlan(ctx context.Context, steps []step.Step) error {
-	planned, err := step.Plan(ctx, steps)
-	if err != nil {
-		return err
-	}
-	return op.PrintPlanned(planned)
-}
 
 // PrintPlanned prints the result of a dry run.
 func (op *Operation) PrintPlanned(planned []step.Planned) error {

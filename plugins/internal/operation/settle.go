@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -72,15 +71,6 @@ func (op *Operation) ignoreWorkersInMaintenance() {
 	}
 }
 
-// WarnOfMaintenance names the workers that the run leaves alone, because they're out of service.
-func (op *Operation) WarnOfMaintenance() {
-	for _, m := range op.Workers {
-		if m.Part == machine.Ignored {
-			op.Settings.Report.Warn(m.Entry.Conn.String() + " is out of service: continuing without this worker")
-		}
-	}
-}
-
 // retryTimeout limits a second attempt to connect to a host. It only has to notice one that has booted meanwhile.
 const retryTimeout = time.Second
 
@@ -126,14 +116,4 @@ func (op *Operation) observeControlPlane(ctx context.Context) {
 	objects := health.UnknownObjects()
 	op.Snapshot = op.ControlPlane.Observe(ctx, func(ready *kube.Cluster) { objects = ObserveObjects(ctx, ready) })
 	op.Snapshot.Selection, op.Snapshot.Objects = op.Options.Selection(), objects
-}
-
-// Admit returns a cli.RefusedError with the findings that keep the command from running, in the words of ha-status.
-func (op *Operation) Admit(ctx context.Context) error {
-	command := strings.TrimPrefix(op.command, "kubectl ")
-	obstacles := health.Obstacles(op.Snapshot, command)
-	if command != "ha-eject" { // it may remove that controller
-		obstacles = append(obstacles, health.InMaintenance(op.Snapshot)...)
-	}
-	return op.Preflight(ctx, obstacles.Errors())
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -22,25 +21,6 @@ const (
 	syncerTimeout  = 5 * time.Second
 	objectsTimeout = 15 * time.Second
 )
-
-// FindSyncer reports whether the cluster has a syncer, and warns about the problems that it reports.
-func (op *Operation) FindSyncer(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, syncerTimeout)
-	defer cancel()
-	k, err := op.ControlPlane.API(ctx)
-	if errors.Is(err, controlplane.ErrNotRunning) {
-		return false
-	}
-	var statuses []kube.SyncerStatus
-	if err == nil {
-		statuses, err = k.SyncerStatuses(ctx)
-	}
-	if err != nil {
-		op.Settings.Report.Warn(fmt.Sprintf("couldn't read the syncer's status: %v", err))
-	}
-	op.WarnOfSyncerProblems(statuses)
-	return len(statuses) > 0
-}
 
 // WarnOfSyncerProblems ignores locks. The command reports those itself, and they can be its own.
 func (op *Operation) WarnOfSyncerProblems(statuses []kube.SyncerStatus) {

@@ -45,8 +45,8 @@ func Plan(ctx context.Context, cluster Cluster, goal plan.Goal) (plan.Plan, erro
 }
 
 // Apply reaches the goal of a plan that the user has confirmed. It holds the locks until its end. After it has locked,
-// and after each stage, it plans and checks again. If the new plan has a consequence that the user hasn't seen, Apply returns a
-// *ChangedError.
+// and after each stage, it plans and checks again. If the new plan has a consequence that the user hasn't seen, Apply
+// returns a *ChangedError.
 func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.Plan) error {
 	defer cluster.Unlock()
 	ctx, err := cluster.Lock(ctx, confirmed[0])

@@ -101,7 +101,7 @@ const (
 	twoStages = "observe check lock observe check lock execute observe check lock execute unlock"
 
 	afterLock       = 3
-	afterFirstStage = 6
+	afterFirstStage = 7
 )
 
 func TestLoop(t *testing.T) {

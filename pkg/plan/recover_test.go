@@ -140,7 +140,7 @@ func recoverCases() goalCases {
 		"one has failed":  {3, 0, func(d draft) { d.powerOff(3) }, []string{"nothing"}},
 		"another cluster": {3, 0, func(d draft) { d.cp(3).CA = "other" }, []string{"refuse: cp3: it belongs to a different"}},
 		"one survivor": {3, 0, func(d draft) { d.powerOff(2, 3) }, []string{
-			"ignored(cp2 cp3)", string(SurvivorCanTakeOver), string(ControllersAreOurs), "stop-all(cp1)", "route-to-survivor",
+			"ignored(cp2 cp3)", string(SurvivorCanTakeOver), string(RolesMatch), "stop-all(cp1)", "route-to-survivor",
 			"copy-data(cp1)", "isolate-member(cp1)", "affects(cp2 cp3)", "start-first(cp1)", "await-api", "delete-objects",
 			"verify", "delete-checkpoints(cp1)", "!reset", "!write-address", "!stage 2",
 		}},

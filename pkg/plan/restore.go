@@ -64,7 +64,7 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 			return refuse(problems...)
 		}
 		stage.refuse(g.checkUnlistedMembers(s)...)
-		stage.Checks = append(stage.Checks, RolesMatch, HostsCanRejoin, WorkersUseOurServers)
+		stage.Checks = append(stage.Checks, HostsCanRejoin, WorkersUseOurServers)
 	}
 	stage.Checks = append(stage.Checks, SeedHasRoom)
 

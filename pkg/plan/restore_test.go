@@ -27,7 +27,8 @@ func restoreCases() goalCases {
 	onlySetsUp := []string{"join(", "delete-checkpoints(cp1)", "!restore-backup", "!check-restored"}
 	return goalCases{
 		"in place": {3, 0, nil, []string{
-			string(OriginalIsGone), string(ControllersAreOurs), string(HostsCanRejoin), "unpack-backup(cp1)", "save-backup(",
+			string(RolesMatch), string(OriginalIsGone), string(HostsCanRejoin), string(WorkersUseOurServers),
+			"unpack-backup(cp1)", "save-backup(",
 			"stop-all(cp1 cp2 cp3)", "keep-data", "affects(cp1 cp2 cp3)", "change-version", "restore-backup(cp1)",
 			"stage 2", "restore-files", "install-service(cp1)", "start-first(cp1)", "check-restored", "end-operations",
 			"restart-workers(w1)", "stage 3", "join(cp2 cp3)", "delete-checkpoints(cp1)", "!reset", "!forget-load-balancers",

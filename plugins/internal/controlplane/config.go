@@ -198,13 +198,3 @@ func (m *Controller) WriteConfig(ctx context.Context, object config.Object) erro
 	}
 	return nil
 }
-
-// checkExternalAddress returns an error for each member that doesn't use the load balancer yet.
-func (cp *ControlPlane) checkExternalAddress() []error {
-	var problems []error
-	for _, m := range cp.MissingExternalAddress() {
-		problems = append(problems, fmt.Errorf("%s: its externalAddress isn't the load balancer's address %s: run "+
-			"`%s` first", m.Conn.Name(), cp.File.LoadBalancer.Address, cp.Selection.Suggest("kubectl ha-init")))
-	}
-	return problems
-}

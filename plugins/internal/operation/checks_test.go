@@ -259,7 +259,7 @@ func TestFailedLoadBalancerStaysTolerated(t *testing.T) {
 		t.Fatal(err)
 	}
 	machinetest.ExpectProblems(t, op.CheckRoutes(t.Context()))
-	if _, _, err := op.lock(t.Context(), op.lockLease); err != nil {
+	if _, err := op.LockBalancers(t.Context()); err != nil {
 		t.Error(err)
 	}
 }

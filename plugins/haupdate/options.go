@@ -115,7 +115,7 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, goal plan
 			}
 			fmt.Fprintf(out, "%s.\n", result)
 			cp := op.ControlPlane
-			if staged, _ := plan.Find[plan.StageK0s](p); len(e.Controllers(staged.Hosts)) > 0 {
+			if slices.ContainsFunc(e.State().Controllers, func(c health.Controller) bool { return c.Drift.Upgrade != "" }) {
 				fmt.Fprint(out, cp.RollbackHint(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
 			}
 			runsKubelet := func(m *controlplane.Controller) bool { return m.Entry.RunsKubelet() }

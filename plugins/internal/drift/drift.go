@@ -111,11 +111,11 @@ func CompareHosts(ctx context.Context, cp *controlplane.ControlPlane, workers []
 }
 
 // Since returns the hosts and objects with changes that an earlier comparison didn't find. It leaves out the hosts
-// whose update was interrupted before that comparison, because k0s may keep starting and ending there.
+// on which k0s had no process then, or whose update was interrupted, because k0s may keep starting and ending there.
 func (d *Drift) Since(earlier *Drift) []string {
 	known, flapping := earlier.changesByName(), map[string]bool{}
 	for _, u := range earlier.Hosts() {
-		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted
+		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted || len(u.Service.Args) == 0
 	}
 	var names []string
 	for name, changes := range d.changesByName() {

@@ -172,6 +172,7 @@ func (g Eject) finishReplacement(s *health.Snapshot) Stage {
 	growth := g.growth(s)
 	e.dependOn(growth.Stage)
 	e.Scope.Tolerated = growth.Scope.Tolerated
+	e.addIf(e.r.Removed, CloseConnections{Removal: e.r}) // an interrupted run may not have got that far
 	e.add(AddReplacement{Removal: e.r})
 	e.add(growth.configure...)
 	e.add(FileEntries)

@@ -79,8 +79,11 @@ func (g Eject) examine(s *health.Snapshot) (*ejection, []error) {
 	e.Scope.Members = filter(members, func(m etcd.Member) bool { return m.ID != r.Member.ID })
 	if i := slices.IndexFunc(s.Controllers, isTarget); i >= 0 {
 		e.Scope.Leaving = []Host{HostOf(s.Controllers[i].Host)}
-		if s.Controllers[i].SSH == nil {
-			e.host, r.Host = s.Controllers[i], Host{ID: r.HostID, Name: r.Name}
+		switch c := s.Controllers[i]; {
+		case c.SSH == nil:
+			e.host, r.Host = c, Host{ID: r.HostID, Name: r.Name}
+		case c.Inspected() && !r.AllowUnreachable: // it isn't dead, so k0s would keep running there
+			e.refuse(fmt.Errorf("%w: try again with a higher --request-timeout, or use --allow-unreachable", c.SSH.Err()))
 		}
 	}
 	e.refuse(e.checkIdentity(seed))
@@ -107,7 +110,7 @@ func (e *ejection) checkIdentity(seed controller) error {
 	case !r.Identified && !hasRemovedMember(e.state, c) && (c.Service == "active" || c.EtcdData):
 		return fmt.Errorf("can't tell which etcd member runs on %s: no member has its name or address, and its etcd "+
 			"doesn't respond. If it's still a member, run `k0s start` on it, or correct dataDir in the file. If it "+
-			"isn't, reset it: see `kubectl ha-reset script --help`", c.ID)
+			"isn't, reset it with `%s`", c.ID, c.Folders.ResetCommand())
 	}
 	return nil
 }

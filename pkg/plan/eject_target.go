@@ -152,6 +152,8 @@ func verifyUnlisted(s *health.Snapshot, address netip.Addr, member etcd.Member) 
 		return controller{}, c.SSH.Err()
 	case !listed.Identity().HasCA(c.CA):
 		problem = "this host doesn't belong to the cluster"
+	case member.ID == 0 && s.Identity().Controller(c).Ownership >= health.Elsewhere:
+		problem = "this host may belong to a restored copy of the cluster"
 	case !slices.Contains(c.Addresses, address):
 		problem = fmt.Sprintf("this host is %s, which doesn't have the address %s", c.Name, address)
 	case !c.EtcdData && !c.Installed():

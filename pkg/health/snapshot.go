@@ -134,6 +134,7 @@ type Controller struct {
 	AwaitsPeers bool       `json:",omitempty"` // that etcd has started, and waits for a quorum
 	EtcdData    bool       // it has an etcd database
 	Token       bool       // it still has a join token
+	Unused      bool       `json:",omitempty"` // k0s's folders are known to be empty; only observed for plans
 
 	Configured      bool   `json:",omitempty"` // it has a valid k0s.yaml
 	ExternalAddress string `json:",omitempty"` // in its k0s.yaml

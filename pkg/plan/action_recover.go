@@ -177,7 +177,7 @@ func (p prediction) reset(c *controller) {
 	p.stop(c)
 	h := c.Host
 	h.Service, h.Disabled, h.Bypasses = "absent", false, false
-	*c = controller{Host: h, Listed: c.Listed, Address: c.Address, Zone: c.Zone}
+	*c = controller{Host: h, Listed: c.Listed, Address: c.Address, Zone: c.Zone, Unused: true}
 }
 
 // VerifyAPI waits until clients reach the API.
@@ -277,7 +277,7 @@ func (a RestoreData) Describe() Description {
 
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Checkpoint = a.Checkpoint.Cluster, &a.Checkpoint
+		c.CA, c.Checkpoint, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, false
 		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)

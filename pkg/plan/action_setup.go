@@ -79,7 +79,7 @@ func (a CreateCluster) Describe() Description {
 
 func (a CreateCluster) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Disabled = "a new CA", false
+		c.CA, c.Disabled, c.Unused = "a new CA", false, false
 		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.start(c)
@@ -124,10 +124,33 @@ func (a AddExternalAddress) effect(p prediction) {
 
 // JoinControllers makes ready members of controllers, one after the other. It continues an interrupted join, and rolls
 // back a failed one.
-type JoinControllers struct{ On }
+type JoinControllers struct {
+	On
+	// MayReset are the hosts that a rollback resets. On the others, it only stops k0s.
+	MayReset []Host
+	// WithData are the hosts with etcd data that isn't known to be a member's.
+	WithData []Host
+}
+
+// joinControllers only lets a rollback reset unused hosts. Any other host may have pods, images and manifests.
+func joinControllers(joining []controller, members []etcd.Member) JoinControllers {
+	hasLeftovers := func(c controller) bool {
+		_, isMember := etcd.ByAddress(members, c.Address)
+		return c.EtcdData && c.Token && !isMember
+	}
+	return JoinControllers{
+		On:       on(joining),
+		MayReset: on(filter(joining, func(c controller) bool { return c.Unused })).Hosts,
+		WithData: on(filter(joining, hasLeftovers)).Hosts,
+	}
+}
 
 // Describe implements Action.
-func (a JoinControllers) Describe() Description { return a.describe("join", "Join the controllers") }
+func (a JoinControllers) Describe() Description {
+	return a.describe("join", "Join the controllers", Consequence{
+		DeletesData, "etcd's data from an unfinished join on %s may be moved aside. It stays on the disk.", a.WithData,
+	})
+}
 
 func (a JoinControllers) effect(p prediction) {
 	ca, seed := p.CA(), chooseSeed(reachable(p.Snapshot))
@@ -143,7 +166,7 @@ func (a JoinControllers) effect(p prediction) {
 			c.Disabled, c.Version = false, seed.Version
 			p.useAddress(c)
 		}
-		c.CA, c.EtcdData, c.Token = ca, true, false
+		c.CA, c.EtcdData, c.Token, c.Unused = ca, true, false, false
 		p.start(c)
 		p.setMembers(members)
 	})

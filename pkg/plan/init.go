@@ -70,7 +70,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
 	stage.add(
 		HealthCheckCertificate,
-		JoinControllers{on(joining)},
+		joinControllers(joining, stage.Scope.Members),
 		UpdatePeers{on(peers)},
 		AllServers,
 		KonnectivityKeepalive,

@@ -86,7 +86,7 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 		RunHooks{On: fresh, When: "before"},
 		InstallK0s{On: fresh},
 		AllowSyncer{Joining: on(newcomers, workers...).Hosts},
-		JoinControllers{on(g.joining)},
+		joinControllers(g.joining, members),
 	}
 	g.configure = []Action{
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},

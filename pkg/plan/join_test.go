@@ -57,6 +57,10 @@ func joinCases() goalCases {
 		"restarts with different manifests": {3, 1, withUnicast(draft.divergeManifests), []string{"refuse"}},
 		// The new peer may replace a dead controller.
 		"restarts of a fragile control plane": {2, 1, withUnicast(draft.divergeManifests), []string{"update-peers(cp1 cp2 cp3)"}},
+		"a recovery has removed a controller that was joining": {1, 1, func(d draft) {
+			c := d.cp(2)
+			c.CA, c.EtcdData, c.Token = draftCA, true, true
+		}, []string{"join(cp2)", "affects(cp2)"}},
 	}
 }
 
@@ -70,4 +74,14 @@ func TestJoinLeavesOtherHostsAlone(t *testing.T) {
 			[]string{"refuse: cp3: no route"}},
 		"a member that's down": {3, 0, func(d draft) { d.powerOff(3) }, []string{"refuse: cp3: no route"}},
 	}.run(t, Join{Hosts: []string{"cp2"}})
+}
+
+func TestAFailedJoinOnlyResetsUnusedHosts(t *testing.T) {
+	for name, goal := range map[string]Goal{"init": Init{}, "join": Join{}, "restore": restoreGoal} {
+		d := healthyDraft(2, 2)
+		d.cp(3).Unused = true // cp4 has an image bundle, and cp2 joins again after the restore
+		if join, _ := Find[JoinControllers](Make(d.Snapshot, goal)); len(join.MayReset) != 1 || join.MayReset[0].Name != "cp3" {
+			t.Errorf("%s: got %v", name, join.MayReset)
+		}
+	}
 }

@@ -82,7 +82,7 @@ func TestUnseenConsequences(t *testing.T) {
 		want []Host
 	}{
 		"the same, in another stage": {planOf(ResetControllers{On{[]Host{a}}}), nil},
-		"an action without a risk":   {planOf(JoinControllers{On{[]Host{b}}}), nil},
+		"an action without a risk":   {planOf(JoinControllers{On: On{[]Host{b}}}), nil},
 		"another host":               {planOf(ResetControllers{On{[]Host{a, b}}}), []Host{b}},
 		"another consequence":        {planOf(StopControllers{On: On{[]Host{a}}}), []Host{a}},
 	} {

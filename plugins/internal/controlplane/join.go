@@ -15,8 +15,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Join makes ready members of these controllers. It starts those that already are members.
-func Join(cp *ControlPlane, hosts []*Controller) step.Step {
+// Join makes ready members of these controllers. It starts those that already are members. If a join fails, Join only
+// resets the host if it's in mayReset.
+func Join(cp *ControlPlane, hosts, mayReset []*Controller) step.Step {
 	return step.Step{
 		Skip: func(ctx context.Context) (string, error) {
 			if len(cp.joining(ctx, hosts)) == 0 {
@@ -25,7 +26,7 @@ func Join(cp *ControlPlane, hosts []*Controller) step.Step {
 			return "", nil
 		},
 		Detail: func(ctx context.Context) ([]string, error) { return cp.detailJoin(ctx, hosts) },
-		Run:    func(ctx context.Context) error { return cp.join(ctx, cp.joining(ctx, hosts)) },
+		Run:    func(ctx context.Context) error { return cp.join(ctx, cp.joining(ctx, hosts), mayReset) },
 	}
 }
 
@@ -63,7 +64,7 @@ func (cp *ControlPlane) detailJoin(ctx context.Context, hosts []*Controller) ([]
 
 // join adds the controllers one after another, because etcd allows only one learner at a time. To save time, it starts
 // a host as soon as the previous one is a voter, before that one's API server is ready.
-func (cp *ControlPlane) join(ctx context.Context, hosts []*Controller) error {
+func (cp *ControlPlane) join(ctx context.Context, hosts, mayReset []*Controller) error {
 	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() &&
 		k0s.JoinsAsVoter(cp.Version()) {
 		cp.Report.Warn("with this version of k0s, the API pauses for a few seconds while the second controller joins")
@@ -78,7 +79,8 @@ func (cp *ControlPlane) join(ctx context.Context, hosts []*Controller) error {
 	for _, m := range hosts {
 		if failed = cp.enter(ctx, m); failed != nil {
 			// Invalidate the token first, so that k0s on the host can't join again.
-			failed = errors.Join(failed, cp.withdrawToken(ctx, Machines(hosts), token), cp.undoJoin(ctx, m))
+			failed = errors.Join(failed, cp.withdrawToken(ctx, Machines(hosts), token),
+				cp.undoJoin(ctx, m, slices.Contains(mayReset, m)))
 			token = nil
 			break
 		}
@@ -288,7 +290,7 @@ const undoTimeout = 2 * time.Minute
 // undoJoin undoes a failed join: it removes the member, and rolls back the host. A working voter stays. Before v1.35.5,
 // k0s adds voters instead of learners, and they count toward the quorum even if they never start. If the run was
 // interrupted, undoJoin does nothing, because the next run continues the join.
-func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
+func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller, mayReset bool) error {
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -312,21 +314,20 @@ func (cp *ControlPlane) undoJoin(ctx context.Context, m *Controller) error {
 			return partlyJoined(err)
 		}
 	}
-	if err := cp.rollBackHost(ctx, m); err != nil {
+	if err := cp.rollBackHost(ctx, m, mayReset); err != nil {
 		return fmt.Errorf("%s is only partly joined: %w: rerun the command once it's reachable", m.Conn.Name(), err)
 	}
 	return nil
 }
 
-// rollBackHost stops k0s on a host that has failed to join. It only resets a host that had nothing in k0s's data
-// directory, and has no other directory for the kubelet. Any other host may have pods, images and manifests from before
-// this run.
-func (cp *ControlPlane) rollBackHost(ctx context.Context, m *Controller) error {
+// rollBackHost stops k0s on a host that has failed to join. If it may not reset the host, it moves aside what the join
+// has left there.
+func (cp *ControlPlane) rollBackHost(ctx context.Context, m *Controller, mayReset bool) error {
 	service := m.Conn.Service(k0s.ControllerService)
 	if err := service.Stop(ctx); err != nil {
 		return err
 	}
-	if m.unused && m.K0s.KubeletRootDir == "" {
+	if mayReset {
 		return m.K0s.Reset(ctx)
 	}
 	if err := service.Disable(ctx); err != nil {

@@ -246,7 +246,7 @@ func TestAbandon(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, cluster, e := joinWorld(t, c.members...)
-			if err := cluster.undoJoin(t.Context(), cluster.Controllers()[1]); err != nil {
+			if err := cluster.undoJoin(t.Context(), cluster.Controllers()[1], cluster.Controllers()[1].unused); err != nil {
 				t.Error(err)
 			}
 			if got := w.Hosts["10.10.1.2"].Did(); got != c.did {
@@ -261,14 +261,14 @@ func TestAbandon(t *testing.T) {
 		w, cluster, _ := joinWorld(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := cluster.undoJoin(ctx, cluster.Controllers()[1]); err != nil || w.Hosts["10.10.1.2"].Did() != "" {
+		if err := cluster.undoJoin(ctx, cluster.Controllers()[1], cluster.Controllers()[1].unused); err != nil || w.Hosts["10.10.1.2"].Did() != "" {
 			t.Errorf("got %v after %s", err, w.Hosts["10.10.1.2"].Did())
 		}
 	})
 	t.Run("k0s can't be stopped", func(t *testing.T) {
 		w, cluster, _ := joinWorld(t)
 		w.Hosts["10.10.1.2"].Fail["stop k0scontroller"] = machinetest.ErrBroken
-		err := cluster.undoJoin(t.Context(), cluster.Controllers()[1])
+		err := cluster.undoJoin(t.Context(), cluster.Controllers()[1], cluster.Controllers()[1].unused)
 		if err == nil || !strings.HasPrefix(err.Error(), "root@10.10.1.2:22 is only partly joined: broken") {
 			t.Errorf("got %v", err)
 		}
@@ -316,7 +316,7 @@ func TestFailedJoinIsUndone(t *testing.T) {
 		}
 		return "", nil
 	}
-	err := c.join(t.Context(), c.joining(t.Context(), c.Controllers()))
+	err := c.join(t.Context(), c.joining(t.Context(), c.Controllers()), c.Controllers())
 	if err == nil || !strings.Contains(err.Error(), "waiting until cp2 is an etcd voter: etcd refused: cp2 (2) is no learner in step with the leader (timed out") {
 		t.Errorf("got %v", err)
 	}
@@ -392,7 +392,7 @@ func TestFailedJoinDoesNotResetAHostThatHadData(t *testing.T) {
 		h.Files[file] = machinetest.CA
 		c := compared(t, w, e)
 		h.Files["/var/lib/k0s/etcd/member/snap/db"] = ""
-		err := c.undoJoin(t.Context(), c.Controllers()[1])
+		err := c.undoJoin(t.Context(), c.Controllers()[1], c.Controllers()[1].unused)
 		order := regexp.MustCompile(`(?s)stop k0scontroller\ndisable k0scontroller\n.*set -- /var/lib/kubectl-ha/etcd-`)
 		if did := h.Did(); err != nil || !order.MatchString(did) || strings.Contains(did, "k0s reset") {
 			t.Errorf("%s: got %v after:\n%s", name, err, did)
@@ -406,7 +406,7 @@ func TestFailedJoinDoesNotResetAHostThatHadData(t *testing.T) {
 func TestAbandonRemovesLearnerOfUnreachableHost(t *testing.T) {
 	w, c, e := joinWorld(t, etcdtest.Learner(2, "cp2", "10.10.1.2"))
 	w.Hosts["10.10.1.2"].Fail["stop k0scontroller"] = machinetest.ErrBroken
-	err := c.undoJoin(t.Context(), c.Controllers()[1])
+	err := c.undoJoin(t.Context(), c.Controllers()[1], c.Controllers()[1].unused)
 	if err == nil || !strings.Contains(err.Error(), "is only partly joined: broken") {
 		t.Errorf("got %v", err)
 	}

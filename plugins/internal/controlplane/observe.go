@@ -269,6 +269,7 @@ func (cp *ControlPlane) Complete(s *health.Snapshot) {
 		m.addNames(c)
 		if c.Listed && m.Inspected {
 			c.Running, c.Bypasses, c.StalePeers = m.Running(), cp.bypasses(m), slices.Contains(stalePeers, m)
+			c.Unused = m.unused && m.K0s.KubeletRootDir == ""
 			if c.Running {
 				c.RunningVersion = m.Status().Version
 			}

@@ -54,7 +54,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.AddExternalAddress:
 		return addExternalAddress(cp, lb, e.Controllers(a.Hosts), op.Hosts())
 	case plan.JoinControllers:
-		return controlplane.Join(cp, e.Controllers(a.Hosts))
+		return controlplane.Join(cp, e.Controllers(a.Hosts), e.Controllers(a.MayReset))
 	case plan.UpdatePeers:
 		return controlplane.UpdatePeers("", cp)
 	case plan.JoinWorkers:

@@ -40,7 +40,8 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	stage.postponeNewWorkers(s, seed, members)
 	workers := stage.chooseWorkers(s, hasCA(seed))
 	stage.checkOwnership(s, controllers, workers)
-	if hasCA(seed) && !slices.ContainsFunc(controllers, func(c controller) bool { return c.EtcdData || c.Starts() }) {
+	hasCluster := func(c controller) bool { return c.EtcdData || c.Starts() && c.Serving() }
+	if hasCA(seed) && !slices.ContainsFunc(controllers, hasCluster) {
 		stage.Checks = append(stage.Checks, NoDataWasMovedAside) // k0s would create an empty cluster with the same CA
 	}
 

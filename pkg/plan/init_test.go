@@ -86,6 +86,13 @@ func initCases() goalCases {
 			d.addWorker()
 			d.cp(3).RunningVersion = "v1.35.6+k0s.0"
 		}, []string{"incomplete: w2", "ignored(w2)", "!join-workers"}},
+		"k0s fails on a controller whose data a restore has moved aside": {3, 0, func(d draft) {
+			d.stop(1, 2, 3)
+			for n := 1; n <= 3; n++ {
+				dropData(d.cp(n))
+			}
+			d.cp(3).Service = "active"
+		}, []string{string(NoDataWasMovedAside)}},
 	}
 }
 

@@ -54,6 +54,12 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		peers     = withNewPeers(s, seed, controllers, members)
 	)
 	stage.checkRestarts(s, active, peers)
+	if s.Objects.Unknown != nil && hasCA(seed) && len(stopped.Hosts) > 0 && slices.ContainsFunc(workers, isStopped) {
+		// Only the API knows whether a stopped worker is out of service. So the rest is another stage.
+		stage.add(StartControllers{stopped}, AwaitAPI{Started: stopped.Hosts})
+		stage.Last, stage.Incomplete = false, nil
+		return stage
+	}
 
 	stage.add(
 		PrepareHosts{On: fresh},

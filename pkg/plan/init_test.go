@@ -93,6 +93,10 @@ func initCases() goalCases {
 			}
 			d.cp(3).Service = "active"
 		}, []string{string(NoDataWasMovedAside)}},
+		"a stopped worker may be out of service while the API is down": {3, 0, func(d draft) {
+			d.stop(1, 2, 3)
+			d.Workers[0].Service = "inactive"
+		}, []string{"start-first(cp1 cp2 cp3)", "await-api", "stage 2", "join-workers(w1)"}},
 	}
 }
 

@@ -125,6 +125,11 @@ func survivorCases() goalCases {
 			d.changeView(func(v *etcd.View) { v.Members = v.Members[1:] }, 2)
 			d.powerOff(3, 4, 5)
 		}, refusal(otherHistory)},
+		"the chosen survivor is lost, and the user has started another controller": {3, 0, func(d draft) {
+			d.halt(2, 1)
+			d.powerOff(1, 3)
+			d.cp(2).Service, d.cp(2).AwaitsPeers = "active", true
+		}, []string{"isolate-member(cp2)"}},
 	}
 }
 

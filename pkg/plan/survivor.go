@@ -53,7 +53,7 @@ func candidateOf(observed controller, state etcd.State) Candidate {
 	switch {
 	case responds && !view.Status.Learner:
 		c.Data, c.View = Available, view
-	case checkpoint.Unchanged && checkpoint.Survivor != 0:
+	case checkpoint.Unchanged && checkpoint.Survivor != 0 && !c.replacesSurvivor():
 		status := etcd.Status{Cluster: checkpoint.EtcdCluster, ID: checkpoint.Member, Index: checkpoint.Index}
 		c.Data, c.View = Halted, etcd.View{Status: status, Members: checkpoint.Members}
 	case !checkpoint.Isolated && onlyHasFiles(observed):
@@ -96,6 +96,12 @@ func (c Candidate) index() uint64 { return c.View.Status.Index }
 // chosenBefore reports whether an interrupted recovery had chosen the candidate as the survivor.
 func (c Candidate) chosenBefore() bool {
 	return c.progress().Member != 0 && c.progress().Member == c.progress().Survivor
+}
+
+// replacesSurvivor reports whether the user has started k0s again, although an interrupted recovery had chosen another
+// survivor. Without a quorum, that doesn't change the data. But it has to count again, because the survivor may be lost.
+func (c Candidate) replacesSurvivor() bool {
+	return !c.chosenBefore() && c.Starts() && onlyHasFiles(c.Controller)
 }
 
 // eligible reports whether the candidate's data is known, and may be the most recent.

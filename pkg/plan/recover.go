@@ -64,7 +64,7 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	stage.addIf(moved, WriteAddress{survivor})
 	stage.addIf(!r.survivor.formed() || !r.survivor.Running, StartControllers{survivor})
 	stage.add(AwaitAPI{})
-	stage.addIf(moved, AddSeed{})
+	stage.addIf(moved || r.survivorHadOtherAddress(), AddSeed{})
 	stage.add(
 		DeleteStaleObjects{},
 		ConfigMap,
@@ -109,6 +109,12 @@ type recovery struct {
 	others   []Candidate   // reachable ones, which join again
 	members  []etcd.Member // before the recovery
 	began    time.Time     // of the first run
+}
+
+// survivorHadOtherAddress is also true if an interrupted run has already given the survivor its new address.
+func (r recovery) survivorHadOtherAddress() bool {
+	member, found := etcd.State{Members: r.members}.Member(r.survivor.member())
+	return found && !member.HasAddress(r.survivor.Address)
 }
 
 // stale returns the other controllers that have something of the previous control plane.

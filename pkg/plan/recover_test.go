@@ -193,6 +193,14 @@ func recoverCases() goalCases {
 			d.runUntil(recoverGoal, "write-checkpoint")
 			*d.cp(3) = *healthyDraft(0, 3).cp(3)
 		}, []string{"ignored(cp3 cp4 cp5)", "join(cp2)", "!stop-all", "!stage 2"}},
+		"interrupted after the survivor has got its new address": {3, 0, func(d draft) {
+			d.powerOff(2, 3)
+			d.form(1)
+			d.renumber(1)
+			c := d.cp(1)
+			c.PeerAddress = c.Address
+			d.changeView(func(v *etcd.View) { v.Members[0].PeerURLs = []string{"https://" + etcd.PeerAt(c.Address)} }, 1)
+		}, []string{"add-survivor", "verify", "!write-address"}},
 	}
 }
 

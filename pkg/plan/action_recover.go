@@ -277,7 +277,7 @@ func (a RestoreData) Describe() Description {
 
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Checkpoint, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, false
+		c.CA, c.Checkpoint, c.PeerAddress, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, c.Address, false
 		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)

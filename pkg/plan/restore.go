@@ -168,11 +168,14 @@ func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || s.Etcd.Split()
 	// A host that was reset after it joined can't join again, and etcd may need it for the quorum.
 	wasReset := func(c controller) bool { return !c.Starts() && c.LostData(s.Etcd.Members) }
-	if i < 0 || split || slices.ContainsFunc(reachable(s), wasReset) {
+	if i < 0 || split || slices.ContainsFunc(reachable(s), wasReset) || hasMoved(withData[i]) {
 		return controller{}, false
 	}
 	return withData[i], true
 }
+
+// hasMoved reports whether a controller's etcd can't start, because the host has a new address.
+func hasMoved(c controller) bool { return c.Stored != nil && movedFrom(c, *c.Stored).IsValid() }
 
 // findOutOfService returns the SSH addresses of the workers that are marked as out of service, and makes the stage leave
 // them alone. It refuses if a controller or load balancer is out of service, because the restore would start it.

@@ -90,6 +90,11 @@ func restoreCases() goalCases {
 			d.powerOffWorker()
 			d.Objects.Nodes = nil
 		}, []string{"incomplete: w1: no route", "ignored(w1)", "join(cp2)"}},
+		"the restored controller has a new address": {1, 0, func(d draft) {
+			d.markRestored(0).Restoring = true
+			d.crash(1)
+			d.renumber(1)
+		}, replaces("cp1")},
 	}
 }
 

@@ -242,6 +242,9 @@ func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	e.done.result = step.Result{Steps: before.Steps + result.Steps, Changed: before.Changed + result.Changed}
 	e.done.predicted = plan.After(e.state, stage.Actions...)
 	e.done.incomplete = append(e.done.incomplete, stage.Incomplete...)
+	if stage.Last && !e.locks.lease {
+		e.releaseAbandonedLease(ctx)
+	}
 	if stage.Last && !stage.Scope.WithoutAPI {
 		e.handOver(ctx)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
 // locks keep other commands and the syncer from changing the control plane. Other commands respect a lock file on the
@@ -108,6 +109,16 @@ func (l *locks) hide(s *health.Snapshot) {
 	}
 	if l.lease {
 		s.Objects.Held = nil
+	}
+}
+
+// releaseAbandonedLease is for a command that has begun while the API was down, and so hasn't taken the Lease. If an
+// interrupted command still had the Lease, ha-status would ask the user to finish that command.
+func (e *Executor) releaseAbandonedLease(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
+	defer cancel()
+	if k, err := e.op.ControlPlane.API(ctx); err == nil {
+		_ = k.ClearOperation(ctx, cli.Abandoned) // an error only leaves a warning in ha-status
 	}
 }
 

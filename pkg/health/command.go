@@ -75,13 +75,14 @@ func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
 // unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
 // steps, such as deleting a syncer that has the key for another cluster's load balancers.
 func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
-	needsBackup := func(c Controller) bool { return c.Unfinished() != nil && c.Unfinished().NeedsBackup }
 	if c.SSH != nil || d.otherCluster(c) != nil || !slices.ContainsFunc(d.Controllers, needsBackup) {
 		return nil
 	}
 	return new(finding(RestoreUnfinished, Problem, c.Name, "a restore hasn't finished on "+theHosts).
 		fix(d.command("To finish it with the same backup", "ha-recover", "--from-backup", "BACKUP")))
 }
+
+func needsBackup(c Controller) bool { return c.Checkpoint.NeedsBackup() }
 
 // unfinishedRecovery explains every controller that doesn't work while a recovery or restore hasn't finished. Their
 // usual fixes could start a second control plane.

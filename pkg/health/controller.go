@@ -69,10 +69,19 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 	}
 	f := finding(HostDown, Problem, name, "there's no response from "+theHosts+"%s", d.quorumLoss()).detail(c.SSH.Text)
 	remove := d.replace("If it's lost for good", c)[0]
-	if !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost() {
+	switch {
+	case !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost():
 		remove = byHand("It isn't an etcd member. If you no longer need it, delete its entry from %s.", d.Selection.file())
+	case !d.hasDataToRecover(): // ha-init and a restore need every controller in the file
+		remove = d.deleteEntry()
 	}
 	return new(f.fix(powerOn()).otherwise(remove))
+}
+
+// hasDataToRecover reports whether a reachable controller has data that ha-recover can continue with.
+func (d *diagnosis) hasDataToRecover() bool {
+	hasVotersData := func(c Controller) bool { return c.EtcdData && (c.Stored == nil || !c.Stored.Status.Learner) }
+	return slices.ContainsFunc(d.Controllers, hasVotersData) && !slices.ContainsFunc(d.Controllers, needsBackup)
 }
 
 // quorumLoss returns the end of a sentence about a failed member, if etcd has no quorum.

@@ -40,6 +40,8 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 	case h.SSH != nil && d.nodeIsDown(h.Node):
 		f := finding(HostDown, Problem, h.Name, "there's no response from the worker %s", h.Name).detail(h.SSH.Text)
 		return f.fix(powerOn()).otherwise(d.command("If it's lost for good", "ha-eject", h.Node)), true
+	case h.SSH != nil && h.SSH.Kind == Unreachable && (d.lacksNode(h) || d.isNew()):
+		return sshFailed(h).otherwise(d.deleteEntry()), true
 	case h.SSH != nil:
 		return sshFailed(h), true
 	case diskFailed(h):
@@ -51,6 +53,15 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 		return stopped(h, k0s.WorkerService), true
 	}
 	return Finding{}, false
+}
+
+// lacksNode reports whether a worker is known to have no Node.
+func (d *diagnosis) lacksNode(h Host) bool {
+	return h.Node == "" && d.Objects != nil && d.Objects.Unknown == nil
+}
+
+func (d *diagnosis) deleteEntry() Action {
+	return byHand("If it's lost for good, delete its entry from %s.", d.Selection.file())
 }
 
 func sshFailed(h Host) Finding {

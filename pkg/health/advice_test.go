@@ -1,0 +1,63 @@
+package health
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// adviceCase is a situation in which the obvious advice would be refused, or would change nothing.
+type adviceCase struct {
+	situation
+	// fix and otherwise are how the finding's two lists of actions begin; see beginning.
+	fix, otherwise string
+}
+
+const manual = "by hand"
+
+// beginning returns the first argument of the first action, such as "ha-init" or "restart".
+func beginning(actions []Action) string {
+	switch {
+	case len(actions) == 0:
+		return ""
+	case len(actions[0].Command) == 0:
+		return manual
+	}
+	return actions[0].Command[1]
+}
+
+func TestAdviceLeadsSomewhere(t *testing.T) {
+	for _, c := range adviceCases() {
+		findings := Diagnose(c.snapshot(t)).Findings
+		if !slices.ContainsFunc(findings.With(c.want), func(f Finding) bool {
+			return beginning(f.Fix) == c.fix && beginning(f.Otherwise) == c.otherwise
+		}) {
+			t.Errorf("%s: want %s with %q, and otherwise %q, but got:\n%v", c.name, c.want, c.fix, c.otherwise, findings)
+		}
+	}
+}
+
+// addWorkerWithoutNode adds the worker w1.
+func (s healthy) addWorkerWithoutNode(w Worker) {
+	w.Name, w.ClockOffset = "w1", s.Controllers[0].ClockOffset
+	s.Workers = append(s.Workers, w)
+}
+
+func adviceCases() []adviceCase {
+	return []adviceCase{
+		{situation{"a controller is lost, and the others have no data", HostDown, func(s healthy) {
+			s.wipe(0)
+			s.wipe(1)
+			s.powerOff(2)
+		}}, manual, manual},
+		{situation{"a controller is lost during a restore", HostDown, func(s healthy) {
+			s.stop(0, 1)
+			s.powerOff(2)
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
+		}}, manual, manual},
+		{situation{"a worker is lost before it has joined", SSHFailed, func(s healthy) {
+			s.addWorkerWithoutNode(Worker{Host: Host{SSH: &Cause{Kind: Unreachable}}})
+		}}, manual, manual},
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // adviceCase is a situation in which the obvious advice would be refused, or would change nothing.
@@ -59,5 +60,8 @@ func adviceCases() []adviceCase {
 		{situation{"a worker is lost before it has joined", SSHFailed, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{SSH: &Cause{Kind: Unreachable}}})
 		}}, manual, manual},
+		{situation{"a restored copy has the Node of a real worker", NodeNotReady, func(s healthy) {
+			s.Objects.Nodes = append(s.Objects.Nodes, kube.Node{Name: "w1"})
+		}}, manual, "delete"},
 	}
 }

@@ -48,11 +48,20 @@ func (d *diagnosis) nodeRows() []Row {
 		case n.ControlPlane && !d.isControllerNode(n.Name):
 			row.add(finding(StaleObject, Problem, n.Name, "the Node %s belongs to a controller that was removed", n.Name).
 				fix(run("To delete it", d.Selection.kubectl("delete", "node", n.Name)...)))
+		case d.isUnlisted(n):
+			const purpose = "If its host is gone, or if this cluster is a restored copy"
+			row.add(notReady(n, d.Selection).otherwise(run(purpose, d.Selection.kubectl("delete", "node", n.Name)...)))
 		default:
 			row.add(notReady(n, d.Selection))
 		}
 	}
 	return []Row{row}
+}
+
+// isUnlisted reports whether a Node that's down belongs to no host in the cluster file.
+func (d *diagnosis) isUnlisted(n kube.Node) bool {
+	return d.Selection.File != "" && d.nodeIsDown(n.Name) && !d.isControllerNode(n.Name) &&
+		!slices.ContainsFunc(d.Workers, func(w Worker) bool { return w.Node == n.Name })
 }
 
 func (d *diagnosis) isControllerNode(name string) bool {

@@ -63,5 +63,14 @@ func adviceCases() []adviceCase {
 		{situation{"a restored copy has the Node of a real worker", NodeNotReady, func(s healthy) {
 			s.Objects.Nodes = append(s.Objects.Nodes, kube.Node{Name: "w1"})
 		}}, manual, "delete"},
+		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
+			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
+		}}, "ha-join", ""},
+		{situation{"a worker has joined after the backup", NodeNotReady, func(s healthy) {
+			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}, Server: s.Endpoint.URL, CA: s.CA()})
+		}}, "restart", ""},
+		{situation{"a worker uses a controller's previous address", NodeNotReady, func(s healthy) {
+			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
+		}}, "ha-init", ""},
 	}
 }

@@ -27,7 +27,7 @@ func (d *diagnosis) checkHosts() {
 		}
 	}
 	for _, h := range d.Workers {
-		if f, found := d.workerCause(h.Host); found && !d.isExplained(h.Node) {
+		if f, found := d.workerCause(h); found && !d.isExplained(h.Node) {
 			d.findings.add(f)
 			d.explain(h.Name, h.Node)
 		}
@@ -35,8 +35,8 @@ func (d *diagnosis) checkHosts() {
 }
 
 // workerCause returns why a worker doesn't work, or can't be checked.
-func (d *diagnosis) workerCause(h Host) (Finding, bool) {
-	switch {
+func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
+	switch h := w.Host; {
 	case h.SSH != nil && d.nodeIsDown(h.Node):
 		f := finding(HostDown, Problem, h.Name, "there's no response from the worker %s", h.Name).detail(h.SSH.Text)
 		return f.fix(powerOn()).otherwise(d.command("If it's lost for good", "ha-eject", h.Node)), true
@@ -51,6 +51,16 @@ func (d *diagnosis) workerCause(h Host) (Finding, bool) {
 			fix(d.command("To add it", "ha-init")), !d.isNew()
 	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
+	case !w.Joined() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
+		return finding(JoinUnfinished, Problem, h.Name, "the worker %s hasn't finished joining", h.Name).
+			fix(d.command("To finish that", "ha-join", h.Target)), true
+	case w.Bypasses && d.nodeIsDown(h.Node) && d.kubeletsCanReport():
+		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
+			fix(d.command("To change that", "ha-init")), true
+	case w.Joined() && w.CA == d.CA() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
+		return finding(NodeNotReady, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
+			detail("A kubelet only registers when it starts, and a restore deletes Nodes that are newer than the backup.").
+			fix(h.serviceAction("To register it again", "restart", k0s.WorkerService)), true
 	}
 	return Finding{}, false
 }

@@ -25,6 +25,10 @@ func (d *diagnosis) nodeIsDown(name string) bool {
 	return n.Name != "" && !n.Ready && !n.NoNetwork
 }
 
+func (d *diagnosis) kubeletsCanReport() bool {
+	return d.writable() && (d.Endpoint == nil || d.Endpoint.Reach == nil)
+}
+
 func (d *diagnosis) nodeRows() []Row {
 	if d.Objects == nil {
 		return nil
@@ -34,7 +38,7 @@ func (d *diagnosis) nodeRows() []Row {
 		row.Summary = UnknownSummary
 	}
 	row.Findings = nil
-	if !d.writable() || d.Endpoint != nil && d.Endpoint.Reach != nil { // kubelets can't report
+	if !d.kubeletsCanReport() {
 		return []Row{row}
 	}
 	for _, o := range d.Objects.EtcdMembers {

@@ -72,5 +72,29 @@ func adviceCases() []adviceCase {
 		{situation{"a worker uses a controller's previous address", NodeNotReady, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
 		}}, "ha-init", ""},
+		{situation{"the controller that a recovery was adding is no longer in the file", Interrupted, func(s healthy) {
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{"192.0.2.9"}}
+		}}, "ha-init", ""},
+		{situation{"a recovery can't reach the API", Interrupted, func(s healthy) {
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
+		}}, "ha-recover", "ha-init"},
+		{situation{"a lost controller returns during a recovery", MemberRemoved, func(s healthy) {
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
+			s.removeMember(2)
+		}}, "ha-eject", ""},
+		{situation{"the restored controller isn't in the file", MemberUnlisted, func(s healthy) {
+			s.Controllers[0].Checkpoint, s.Controllers[0].Listed = &k0s.Checkpoint{Backup: []byte{1}}, false
+		}}, "ha-join", ""},
+		{situation{"the restored controller waits for one that was reset", Interrupted, func(s healthy) {
+			s.wipe(1)
+			s.wipe(2)
+			s.failEtcd(0)
+			s.Controllers[0].Checkpoint, s.Controllers[0].AwaitsPeers = &k0s.Checkpoint{Backup: []byte{1}}, true
+		}}, "ha-recover", ""},
+		{situation{"the restored controller has a new address", Interrupted, func(s healthy) {
+			s.stop(0, 1, 2)
+			s.move(0)
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
+		}}, "ha-recover", ""},
 	}
 }

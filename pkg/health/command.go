@@ -66,7 +66,7 @@ func (d *diagnosis) unfinishedRemoval(name string) Finding {
 }
 
 func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
-	if c.Unfinished() == nil || d.busy() {
+	if c.Unfinished() == nil || d.busy() || d.isUnlistedMember(c) {
 		return nil
 	}
 	return new(d.interrupted(c.Name, c.Unfinished().Command).detail(logged(c)))
@@ -92,7 +92,7 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 		if r := other.Unfinished(); r != nil && r.Command == "ha-recover" {
 			all = Record{
 				Command: r.Command, Restored: all.Restored || r.Restored, Isolated: all.Isolated || r.Isolated,
-				Joining: all.Joining || r.Joining,
+				Joining: all.Joining || r.Joining && d.awaitsJoins(other),
 			}
 		}
 	}
@@ -105,18 +105,52 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	switch {
 	case quorum && lostData(c): // nothing can finish until it's replaced
 		return nil
+	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c)):
+		return nil
 	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
 		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
-	case all.Restored && (quorum || len(d.Etcd.Members) < 2):
+	case all.Restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
 		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case quorum && c.Unfinished() != nil && c.Unfinished().Isolated && c.MemberID == 0:
 		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)
 		return new(f.detail("The others have their quorum back. If you start k0s there, you have two control planes.").
 			fix(d.replace("To remove it", c)...))
-	case !quorum || all.Joining || all.Isolated && d.hasLoneMember():
+	case !quorum:
 		return new(f.fix(d.command("To finish it", "ha-recover")))
+	case all.Joining || all.Isolated && d.hasLoneMember():
+		return new(f.fix(d.command("To finish it", "ha-recover")).
+			otherwise(d.command("If that fails, because clients can't reach the API", "ha-init")))
 	}
 	return new(f.fix(d.command("etcd has its quorum again. To repair the rest", "ha-init")))
+}
+
+// hasReturned reports whether a controller has the data of a removed member, and the recovery hasn't stopped it. Neither
+// ha-recover nor ha-init touches such a controller.
+func (d *diagnosis) hasReturned(c Controller) bool {
+	_, isMember := c.Member(d.Etcd.Members)
+	wasStopped := c.Checkpoint != nil && (c.Checkpoint.Isolated || c.Checkpoint.Unchanged && c.Checkpoint.Survivor != 0)
+	return c.EtcdData && !isMember && !wasStopped
+}
+
+// isUnlistedMember reports whether a controller works, but has to be in the cluster file before a command can finish
+// its work there.
+func (d *diagnosis) isUnlistedMember(c Controller) bool {
+	return !c.Listed && d.Selection.File != "" && c.Serving()
+}
+
+// awaitsJoins reports whether the survivor of a recovery still runs, and the cluster file still has a controller that
+// was joining it. Otherwise, ha-recover has nothing left to do.
+func (d *diagnosis) awaitsJoins(survivor Controller) bool {
+	return survivor.MemberID != 0 && slices.ContainsFunc(d.Controllers, func(c Controller) bool {
+		return c.Listed && slices.Contains(survivor.Checkpoint.Joining, c.Target)
+	})
+}
+
+// cannotStart reports whether starting k0s won't bring a controller's etcd back: it already waits for a quorum, or its
+// host has a new address.
+func (d *diagnosis) cannotStart(c Controller) bool {
+	f := d.moved(c)
+	return c.AwaitsPeers || f != nil && f.ID == AddressChanged
 }
 
 // hasLoneMember reports whether a member knows no other one.

@@ -96,5 +96,11 @@ func adviceCases() []adviceCase {
 			s.move(0)
 			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 		}}, "ha-recover", ""},
+		{situation{"a removed member doesn't know that yet", MemberRemoved, func(s healthy) {
+			view, members := s.Etcd.Views[s.member(2).ID], slices.Clone(s.Etcd.Members)
+			s.removeMember(2)
+			view.Status.Leader, view.Members = 0, members
+			s.Etcd.Members, s.Etcd.Views[view.Status.ID], s.Controllers[2].MemberID = members, view, view.Status.ID
+		}}, "ha-eject", ""},
 	}
 }

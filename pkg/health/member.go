@@ -42,12 +42,26 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	case d.hasObject(c.Name) && !c.EtcdData:
 		return new(d.unfinishedRemoval(c.Name))
 	case c.EtcdData:
-		return new(finding(MemberRemoved, Problem, c.Name, "there's still data of a removed etcd member on "+theHosts).
-			fix(d.replace("To reset it and add it again", c)...))
+		return new(d.removed(c))
 	}
 	f := finding(NotJoined, Problem, c.Name, "%s lists "+theHosts+", but etcd doesn't", d.Selection.file())
 	return new(f.fix(d.join("To add what's missing", c)).
 		otherwise(byHand("If you've removed a controller, delete its entry.")))
+}
+
+func (d *diagnosis) removed(c Controller) Finding {
+	return finding(MemberRemoved, Problem, c.Name, "there's still data of a removed etcd member on "+theHosts).
+		fix(d.replace("To reset it and add it again", c)...)
+}
+
+// wasRemoved reports whether etcd has a quorum without a member, which is only in the lists of those that have none.
+func (d *diagnosis) wasRemoved(member etcd.Member) bool {
+	for _, view := range d.Etcd.Views {
+		if view.HasQuorum() && member.In(view.Members) {
+			return false
+		}
+	}
+	return d.Etcd.HasQuorum()
 }
 
 func (d *diagnosis) unfinishedJoin(c Controller) Finding {
@@ -122,6 +136,8 @@ func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
 		return new(d.unstarted(member))
 	case !responds:
 		return d.unreachable(Controller{Host: Host{Name: member.Name, SSH: &Cause{Kind: Unreachable}}})
+	case d.wasRemoved(member): // it only stops once it reaches one of the others
+		return new(d.removed(c))
 	case (view.Status.Leader == 0 || view.ReadErr != nil) && connectable && !d.isCorrupt():
 		f := finding(EtcdIsolated, Problem, member.Name, "etcd can't reach its peers on "+theHosts+"%s", d.quorumLoss())
 		return new(f.fix(checkPeerPort()))

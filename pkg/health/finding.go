@@ -58,6 +58,7 @@ const (
 	EtcdDown        ID = "etcd-down"
 	EtcdIsolated    ID = "etcd-isolated"
 	EtcdDisagrees   ID = "etcd-disagrees"
+	EtcdSplit       ID = "etcd-split"
 	EtcdCorrupt     ID = "etcd-corrupt"
 	EtcdFull        ID = "etcd-full"
 	EtcdAlmostFull  ID = "etcd-almost-full"

@@ -119,12 +119,29 @@ func (d *diagnosis) checkMembers() {
 			d.explain(member.Argument())
 		}
 	}
-	if len(d.findings.Of(Problem)) == 0 {
+	if len(d.findings.Of(Problem)) == 0 && !d.checkSplit() {
 		for _, disagreement := range d.Etcd.Disagreements() {
 			d.findings.add(finding(EtcdDisagrees, Problem, "", "%s", disagreement).fix(checkPeerPort()))
 		}
 	}
 	d.checkObjects()
+}
+
+// checkSplit reports whether two controllers have a quorum in different etcd clusters. No command repairs that.
+func (d *diagnosis) checkSplit() bool {
+	serving := slices.DeleteFunc(slices.Clone(d.Controllers), func(c Controller) bool {
+		return !d.Etcd.Views[c.MemberID].HasQuorum()
+	})
+	for _, c := range serving {
+		if !etcd.SameHistory(d.Etcd.Views[serving[0].MemberID], d.Etcd.Views[c.MemberID]) {
+			f := finding(EtcdSplit, Problem, "", "%s and %s run separate control planes with different data",
+				serving[0].Name, c.Name)
+			d.findings.add(f.fix(byHand("Decide which data you want to keep. Power off the controllers that have the " +
+				"other data, and clean them before they join again.")))
+			return true
+		}
+	}
+	return false
 }
 
 func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {

@@ -102,5 +102,8 @@ func adviceCases() []adviceCase {
 			view.Status.Leader, view.Members = 0, members
 			s.Etcd.Members, s.Etcd.Views[view.Status.ID], s.Controllers[2].MemberID = members, view, view.Status.ID
 		}}, "ha-eject", ""},
+		{situation{"ha-init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
+			s.balancer().KeepalivedStopped = true
+		}}, "start", "ha-init"},
 	}
 }

@@ -170,7 +170,8 @@ func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, 
 	findings := b.compareServers(controllers, repair)
 	if b.KeepalivedStopped {
 		findings.add(finding(AddressUnassigned, Problem, b.Name, "keepalived isn't running on "+theHosts).
-			fix(b.serviceAction("To start it", "start", "keepalived")))
+			fix(b.serviceAction("To start it", "start", "keepalived")).
+			otherwise(run("If it doesn't start", repair.Command...)))
 	}
 	if !b.Expires.IsZero() && left < RenewBefore {
 		findings.add(certificate)

@@ -130,6 +130,17 @@ func survivorCases() goalCases {
 			d.powerOff(1, 3)
 			d.cp(2).Service, d.cp(2).AwaitsPeers = "active", true
 		}, []string{"isolate-member(cp2)"}},
+		"the survivor has continued alone and failed, and a previous member is back": {3, 0, func(d draft) {
+			d.powerOff(3)
+			d.form(1)
+			d.crash(1)
+		}, []string{"refuse", "cp1", "!isolate-member"}},
+		"the survivor has continued alone, and has a new address": {3, 0, func(d draft) {
+			d.powerOff(2, 3)
+			d.form(1)
+			d.crash(1)
+			d.renumber(1)
+		}, []string{"isolate-member(cp1)", "write-address(cp1)"}},
 	}
 }
 

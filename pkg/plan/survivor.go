@@ -56,7 +56,7 @@ func candidateOf(observed controller, state etcd.State) Candidate {
 	case checkpoint.Unchanged && checkpoint.Survivor != 0 && !c.replacesSurvivor():
 		status := etcd.Status{Cluster: checkpoint.EtcdCluster, ID: checkpoint.Member, Index: checkpoint.Index}
 		c.Data, c.View = Halted, etcd.View{Status: status, Members: checkpoint.Members}
-	case !checkpoint.Isolated && onlyHasFiles(observed):
+	case onlyHasFiles(observed) && (!checkpoint.Isolated || len(c.Stored.Members) == 1):
 		c.Data, c.View = Stored, *c.Stored
 	case c.EtcdData && c.Starts():
 		c.Data = Broken
@@ -117,6 +117,10 @@ func (c Candidate) formed() bool {
 	return c.Data == Available && c.progress().Isolated && c.progress().Member == c.member() &&
 		len(c.View.Members) == 1 && c.View.ReadErr == nil
 }
+
+// hasContinuedAlone reports whether the candidate's data has changed since an interrupted recovery made it the only
+// member. It's then more recent than that of the previous members.
+func (c Candidate) hasContinuedAlone() bool { return c.progress().Isolated && !c.progress().Unchanged }
 
 // isAlone reports whether an interrupted recovery has made the candidate the only member.
 func (c Candidate) isAlone() bool { return c.formed() || c.isolated() }
@@ -231,7 +235,8 @@ func bestCandidate(candidates []Candidate, voters int) (int, error) {
 	failing := filter(candidates, func(c Candidate) bool { return c.Data == Broken })
 	best := mostRecent(candidates)
 	switch {
-	case best < 0 && len(failing) > 0 && (len(toStart) == 0 || slices.ContainsFunc(failing, Candidate.chosenBefore)):
+	case best < 0 && len(failing) > 0 && (len(toStart) == 0 || slices.ContainsFunc(failing, Candidate.chosenBefore)),
+		slices.ContainsFunc(failing, Candidate.hasContinuedAlone):
 		return 0, fmt.Errorf("etcd doesn't start on %s: see `%s` there. If its data is damaged, restore a backup with "+
 			"--from-backup", strings.Join(names(failing, func(Candidate) bool { return true }), ", "), failing[0].LogCommand())
 	case len(toStart) > 0:

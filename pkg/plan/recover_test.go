@@ -141,6 +141,11 @@ func survivorCases() goalCases {
 			d.crash(1)
 			d.renumber(1)
 		}, []string{"isolate-member(cp1)", "write-address(cp1)"}},
+		"two interrupted recoveries have different survivors": {3, 0, func(d draft) {
+			d.powerOff(3)
+			d.form(1)
+			d.form(2)
+		}, []string{"refuse", "cp1", "cp2"}},
 	}
 }
 

@@ -204,7 +204,7 @@ func (d situation) survivor(selection health.Selection) (int, error) {
 	i := slices.IndexFunc(d.candidates, Candidate.isAlone)
 	alone := d.candidates[i]
 	rivals := names(d.candidates, func(c Candidate) bool {
-		return c.Data == Available && c.View.ReadErr == nil && !c.formed()
+		return c.Data == Available && c.View.ReadErr == nil && c.ID != alone.ID
 	})
 	switch {
 	case !alone.formed():

@@ -131,12 +131,10 @@ func (r recovery) stale() []controller {
 // stop returns the action that stops all reachable controllers. If an interrupted run has stopped some, there's no
 // rollback, because starting them again could start two control planes.
 func (r recovery) stop() StopControllers {
-	a := StopControllers{
-		On:          on(append(r.stale(), r.survivor.Controller)),
-		Checkpoints: r.checkpoints(), StaysEnabled: HostOf(r.survivor.Host),
-	}
+	stopped := append(r.stale(), r.survivor.Controller)
+	a := StopControllers{On: on(stopped), Checkpoints: r.checkpoints(), StaysEnabled: HostOf(r.survivor.Host)}
 	if !slices.ContainsFunc(append(r.others, r.survivor), func(c Candidate) bool { return c.Data == Halted }) {
-		a.Rollback = a.Hosts
+		a.Rollback = on(filter(stopped, hasData)).Hosts // without data, k0s would create an empty cluster
 	}
 	return a
 }

@@ -257,3 +257,13 @@ func TestRecoverKeepsTheTimeOfItsFirstRun(t *testing.T) {
 		t.Errorf("got %s", copyData.Began)
 	}
 }
+
+func TestRecoverDoesntRollBackAControllerWithoutData(t *testing.T) {
+	d := healthyDraft(3, 0)
+	d.powerOff(3)
+	d.stop(2)
+	dropData(d.cp(2))
+	if stop, _ := Find[StopControllers](Make(d.Snapshot, recoverGoal)); len(stop.Hosts) != 2 || len(stop.Rollback) != 1 {
+		t.Errorf("it stops %v, and starts %v again", stop.Hosts, stop.Rollback)
+	}
+}

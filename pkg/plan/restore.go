@@ -98,6 +98,7 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	controllers := reachable(s)
 	stage := restoreStage(seed)
+	stage.Checks = append(stage.Checks, WorkersUseOurServers) // OriginalIsGone can't tell once the seed runs
 	stage.findOutOfService(s)
 	workers := on(nil, stage.restartedWorkers(s)...)
 	outOfService := filter(s.Workers, func(w worker) bool { // if the API was down, a stopped k0s is the only sign

@@ -95,6 +95,8 @@ func restoreCases() goalCases {
 			d.crash(1)
 			d.renumber(1)
 		}, replaces("cp1")},
+		"a rerun may have the original's workers in its file": {1, 0, func(d draft) { d.markRestored(0).Restoring = true },
+			[]string{string(WorkersUseOurServers), "restart-workers(w1)"}},
 	}
 }
 

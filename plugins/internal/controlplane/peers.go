@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -127,16 +128,22 @@ func (cp *ControlPlane) updatePeers(ctx context.Context) error {
 		return 0
 	}
 	slices.SortStableFunc(hosts, func(a, b *Controller) int { return order(a) - order(b) })
+	// A restart doesn't wait for the members that the run can't reach, so they may be down.
+	mayRestart := etcd.CanSpareVoter(members, func(m etcd.Member) bool { return cp.controllerAt(m) == nil })
 	for _, m := range hosts {
 		object, _ := cp.WithAddresses(m.Config, m)
 		line := cp.Report.Host(m.Name())
-		if etcd.Tolerates(etcd.Voters(members)) == 0 && !cp.lacksPeer(m) { // without this controller, etcd would lose its quorum
+		if !mayRestart && !cp.lacksPeer(m) { // without this controller, etcd could lose its quorum
 			if err := m.WriteConfig(ctx, object); err != nil {
 				return m.At(err)
 			}
 			m.Config = object
 			line.Done("changed k0s.yaml; k0s uses it when it restarts")
 			continue
+		}
+		if !mayRestart && etcd.Tolerates(etcd.Voters(members)) > 0 {
+			return cli.Refuse("refused to restart k0s on %s for its new unicast peers, because etcd could lose its quorum: "+
+				"bring the unreachable controllers back, or remove them with `kubectl ha-eject NODE -f FILE`", m.Name())
 		}
 		// k0s's own load balancer can't be paused.
 		if err := cp.Restart(m, step.Step{}, m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {

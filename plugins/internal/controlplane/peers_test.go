@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -26,7 +28,7 @@ spec:
 `
 
 // inspectCPLB returns a control plane whose members list the given peers in their k0s.yaml.
-func inspectCPLB(t *testing.T, peers map[string]string) (*machinetest.World, *ControlPlane) {
+func inspectCPLB(t *testing.T, peers map[string]string, more ...etcd.Member) (*machinetest.World, *ControlPlane) {
 	t.Helper()
 	w := machinetest.New(t, fmt.Sprintf(cplbFile, ", unicastPeers: [10.10.0.2]"))
 	for address, list := range peers {
@@ -34,7 +36,8 @@ func inspectCPLB(t *testing.T, peers map[string]string) (*machinetest.World, *Co
 		w.Hosts[address].Files[k0s.ConfigPath] = fmt.Sprintf("spec: {api: {address: %[1]s}, network: {controlPlaneLoadBalancing: {enabled: true, "+
 			"keepalived: {vrrpInstances: [{virtualIPs: [10.10.4.100/16], authPass: a, unicastSourceIP: %[1]s, unicastPeers: [%[2]s]}]}}}}\n", address, list)
 	}
-	cp := inspect(t, w, etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")), nil)
+	members := append([]etcd.Member{etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2")}, more...)
+	cp := inspect(t, w, etcdtest.New(members...), nil)
 	for _, m := range cp.Controllers() {
 		m.Voter = !m.New
 	}
@@ -126,5 +129,15 @@ func TestControllerReleasesTheAddressBeforeItStops(t *testing.T) {
 		if len(did) != want || balances && !strings.Contains(did[0], "keepalived") {
 			t.Errorf("balances: %v: got\n%s", balances, h.Did())
 		}
+	}
+}
+
+func TestANewPeerIsNoReasonToLoseTheQuorum(t *testing.T) {
+	w, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.2.2", "10.10.1.2": "10.10.0.2"},
+		etcdtest.Member(3, "down", "10.10.9.2"))
+	only(cp, cp.Controllers()[:2]...)
+	if err := UpdatePeers("", cp).Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused ||
+		strings.Contains(w.Hosts["10.10.0.2"].Did(), "restart") {
+		t.Errorf("got %v after %s", err, w.Hosts["10.10.0.2"].Did())
 	}
 }

@@ -41,7 +41,9 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 		server, err := servers.withRole(ControllerRole).Find(g.Host)
 		// During a recovery, starting k0s on any controller could create a second control plane.
 		recovers := slices.ContainsFunc(reachable(s), func(c controller) bool { return isUnfinished(c, "ha-recover") })
-		if err != nil || server.observed.SSH != nil || recovers {
+		// Without etcd's data, k0s would create an empty cluster.
+		hasData := slices.ContainsFunc(reachable(s), func(c controller) bool { return c.ID == server.ID && c.EtcdData })
+		if err != nil || !hasData || recovers {
 			return stage
 		}
 		return Stage{

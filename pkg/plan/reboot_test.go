@@ -186,6 +186,7 @@ func TestMaintenance(t *testing.T) {
 		"the API needs it": single(func(draft) {}, "start-first(cp1)", "await-api"),
 		"during a recovery": single(func(d draft) { d.cp(1).Checkpoint = &k0s.Checkpoint{Unchanged: true} },
 			"refuse:", "!start-first"),
+		"its data is missing": single(func(d draft) { dropData(d.cp(1)) }, "refuse:", "!start-first"),
 	}.run(t, EndMaintenance{Host: "cp1"})
 }
 

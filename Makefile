@@ -81,6 +81,18 @@ test: ## Run the tests that every change has to pass
 unit: ## Run the unit tests with the race detector
 	CGO_ENABLED=1 $(GO) test -race ./...
 
+.PHONY: simulator
+simulator: ## Run the simulator's fixed set of scenarios
+	$(GO) test ./test/simulator
+
+.PHONY: simulate
+simulate: ## Run random commands and faults in memory until a rule breaks (SCENARIOS=100000; SEED=N repeats a run)
+	$(GO) test -count=1 -timeout 0 -v -run TestSimulate ./test/simulator -seed $(or $(SEED),0) -scenarios $(or $(SCENARIOS),100000)
+
+.PHONY: simulate-bugs
+simulate-bugs: ## Put real bugs back, and measure how soon the simulator finds them (BUG=name)
+	GO=$(GO) ./test/simulator/bugs.sh $(BUG)
+
 .PHONY: haproxy
 haproxy: ## Test pkg/haproxy and the syncer's helper with a real HAProxy
 	./test/haproxy.sh

@@ -28,7 +28,7 @@ for part in image k0s; do
     go run ./test/lab/labctl "$part" >"$logs/lab-$part.log" 2>&1 &
 done
 # TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
-run 10 image unit haproxy standin alerts &
+run 10 image unit simulator haproxy standin alerts &
 others=$!
 run 0 e2e
 failed=$?

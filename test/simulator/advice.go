@@ -1,0 +1,314 @@
+package simulator
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+)
+
+// maxFixes limits how many fixes a cluster may need.
+const maxFixes = 25
+
+// status is ha-status.
+func (s *scenario) status(c *cluster) health.Findings {
+	s.settle()
+	r := s.newRun(c, "ha-status")
+	r.connect(r.file.hosts()...)
+	return health.Diagnose(r.observeForStatus()).Findings
+}
+
+// checkAdvice checks rule 5. If it has no verdict, it returns the reason.
+//
+// The user follows the first fix that changes anything, and only tries the alternatives if no fix does.
+func (s *scenario) checkAdvice(c *cluster) (noVerdict string) {
+	var visited []string
+	for {
+		findings, before := s.status(c), s.describe()
+		if len(findings) == 0 {
+			s.checkHealthy(c)
+			return ""
+		}
+		if slices.Contains(visited, before) || len(visited) == maxFixes {
+			if bug := s.openBug(c); bug != "" {
+				return "of an open bug: " + bug
+			}
+			s.fail(adviceWorks, "the advice for %v changes nothing, or goes in a circle", idsOf(findings))
+		}
+		visited = append(visited, before)
+		for _, fix := range fixesOf(findings) {
+			if missing := s.follow(c, fix, true); missing != "" {
+				return "the simulator doesn't have " + missing
+			}
+			if s.settle(); s.describe() != before {
+				break
+			}
+		}
+	}
+}
+
+// openBug returns the known reason why the advice leads nowhere, or "". Delete a case when you fix its bug.
+func (s *scenario) openBug(c *cluster) string {
+	anyController := func(condition func(*host) bool) bool { return slices.ContainsFunc(c.file.controllers, condition) }
+	switch hasData := anyController((*host).hasVotersData); {
+	case hasData && !s.hasQuorum(c) && checkEach(c.file.balancers, checkConfigured) != nil:
+		return "ha-recover needs a configured HAProxy, and ha-init needs a quorum"
+	case !hasData && anyController(func(h *host) bool { return h.needsToken && h.running }):
+		return "nothing advises resetting a controller that was joining a cluster of which nothing is left"
+	case anyController(func(h *host) bool { return h.running && !slices.Equal(h.loaded.peers, h.config.peers) }) &&
+		len(s.holders(usersNetwork, c.file.address)) > 1:
+		return "no command restarts k0s if an interrupted one has already written the unicast peers"
+	case c.movedMidway:
+		return "an address has changed during an unfinished recovery or restore"
+	}
+	return s.otherOpenBug(c)
+}
+
+func idsOf(findings health.Findings) (ids []health.ID) {
+	for _, f := range findings {
+		ids = append(ids, f.ID)
+	}
+	return ids
+}
+
+// fix is one of the two ways in which a finding can be solved.
+type fix struct {
+	health.Finding
+	actions     []health.Action
+	alternative bool
+}
+
+func fixesOf(findings health.Findings) []fix {
+	var fixes, alternatives []fix
+	for _, f := range findings {
+		if fixes = append(fixes, fix{f, f.Fix, false}); len(f.Otherwise) > 0 {
+			alternatives = append(alternatives, fix{f, f.Otherwise, true})
+		}
+	}
+	return append(fixes, alternatives...)
+}
+
+// follow carries out the actions of a fix until one fails. It returns the name of a command that no area has, or "".
+func (s *scenario) follow(c *cluster, f fix, calm bool) (missing string) {
+	s.tell("ha-status -f %s.yaml: %s (%s)", c.name, f.Message, f.ID)
+	defer s.indent()()
+	for _, a := range f.actions {
+		switch {
+		case len(a.Command) == 0:
+			s.tell("by hand: %s", a.Description)
+			s.repair(c, f)
+		case len(a.Hosts) > 0:
+			s.runOn(a.Hosts, a.Command)
+		case a.Command[1] == "delete" || a.Command[1] == "annotate" || a.Command[1] == "-n":
+			s.kubectl(c, a.Command[1:])
+		default:
+			if missing, err := s.tryCommand(c, withBackup(c, f.ID, a.Command), calm); err != nil {
+				return cmp.Or(missing, s.followError(c, err, calm))
+			}
+		}
+	}
+	return ""
+}
+
+var errCannotRun = errors.New("the user can't run the command")
+
+// tryCommand runs a command line such as "kubectl ha-join -f prod.yaml". If no area has the command, it returns its name.
+func (s *scenario) tryCommand(c *cluster, command []string, calm bool) (missing string, err error) {
+	if command == nil {
+		return "", errCannotRun
+	}
+	line := command[1:]
+	if i := slices.Index(line, "-f"); i >= 0 {
+		line = line[:i]
+	}
+	if s.commandFor(line) == nil {
+		return line[0], errCannotRun
+	}
+	return "", s.commandWithFlags(c, line, calm)
+}
+
+// What the user looks for in an error.
+var (
+	quotedCommand = regexp.MustCompile("`(k0s start|kubectl [^`]*)`")
+	powerOff      = regexp.MustCompile(`(?i)power (it )?off`)
+)
+
+// followError does what the error of an advised command says. It returns the name of a command that no area has, or "".
+func (s *scenario) followError(c *cluster, err error, calm bool) (missing string) {
+	defer s.elect()
+	for _, h := range filter(s.hosts, func(h *host) bool { return h.owner == c && !h.lost }) {
+		if h.off && strings.Contains(err.Error(), noResponse(h)) {
+			s.tell("The user powers on %s.", h)
+			h.powerOn()
+		}
+		if h.data != nil && !slices.Contains(c.file.controllers, h) && slices.Contains(s.namesIn(err.Error()), h.name) {
+			s.addToFile(c, h)
+		}
+	}
+	if line := firstLine(err.Error()); powerOff.MatchString(line) {
+		s.resetOutdated(c, filter(s.hosts, func(h *host) bool { return slices.Contains(s.namesIn(line), h.name) })...)
+	}
+	if strings.Contains(firstLine(err.Error()), "restore a backup with --from-backup") && len(c.backups) > 0 {
+		_ = s.command(c, restoreCommand(c.backups[len(c.backups)-1]), calm) // the next diagnosis shows whether it has helped
+	}
+	for line := range strings.Lines(err.Error()) {
+		quoted := quotedCommand.FindStringSubmatch(line)
+		if quoted == nil {
+			continue
+		}
+		names := s.namesIn(line)
+		switch command := strings.Fields(quoted[1]); {
+		case command[0] == "k0s":
+			s.runOn(names, []string{"systemctl", "start", k0s.ControllerService})
+		case command[1] == "ha-reset":
+			if h := s.find(names[0]); h.owner == c && !c.hasBackupFor(h) {
+				s.reset(h)
+			}
+		case command[1] != "ha-status":
+			missing, _ = s.tryCommand(c, command, calm) // the next diagnosis shows whether it has helped
+		}
+		break
+	}
+	return missing
+}
+
+// hasBackupFor reports whether the latest backup is of the cluster that a host belongs to. The user then prefers a
+// restore to a reset.
+func (c *cluster) hasBackupFor(h *host) bool {
+	return len(c.backups) > 0 && c.backups[len(c.backups)-1].ca == h.ca
+}
+
+// namesIn returns the names of the hosts that a text mentions.
+func (s *scenario) namesIn(text string) []string {
+	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsPunct(r) || unicode.IsSpace(r) })
+	return filter(words, func(word string) bool { return s.find(word) != nil })
+}
+
+// resetOutdated resets those of the controllers that don't have the same history as the one with the best data.
+func (s *scenario) resetOutdated(c *cluster, controllers ...*host) {
+	controllers = filter(controllers, func(h *host) bool { return h.owner == c && h.data != nil })
+	if len(controllers) == 0 {
+		return
+	}
+	best := slices.MaxFunc(controllers, func(a, b *host) int {
+		return cmp.Or(cmp.Compare(a.data.writes&c.owed, b.data.writes&c.owed), cmp.Compare(a.data.history, b.data.history))
+	})
+	for _, h := range filter(controllers, func(h *host) bool { return h.data.history != best.data.history }) {
+		s.reset(h)
+	}
+}
+
+// withBackup replaces the placeholder for a backup. It returns nil if the user has none.
+func withBackup(c *cluster, finding health.ID, command []string) []string {
+	switch {
+	case !slices.Contains(command, "BACKUP"):
+		return command
+	case finding == health.RestoreUnfinished:
+		return replaced(command, "BACKUP", c.restoring.name())
+	case len(c.backups) > 0:
+		return replaced(command, "BACKUP", c.backups[len(c.backups)-1].name())
+	}
+	return nil
+}
+
+// runOn runs a command such as "systemctl start k0scontroller" on hosts.
+func (s *scenario) runOn(names, command []string) {
+	for _, name := range names {
+		h := s.find(name)
+		s.tell("%s: %s %s %s", h, command[0], command[1], command[2])
+		switch verb, service := command[1], command[2]; {
+		case service == "haproxy":
+			h.proxy.running = h.proxy.configured
+		case service == "keepalived": // it's only stopped if it has no configuration, and then doesn't start
+		case verb == "start":
+			h.outOfService = false // the user knows about the maintenance, and ends it
+			h.start()
+		case verb == "restart":
+			h.restart()
+		case verb == "enable":
+			h.enabled = true
+		default:
+			panic("the simulator can't run " + verb)
+		}
+		s.elect()
+	}
+}
+
+// kubectl runs one of kubectl's own commands. Most of those that ha-status suggests only show something.
+func (s *scenario) kubectl(c *cluster, args []string) {
+	s.tell("kubectl %v", args)
+	api := s.apiFor(c)
+	if args[0] != "delete" || api == nil || !api.serves() {
+		return
+	}
+	s.commit(api, func(state *state) {
+		objects := &state.nodes
+		if args[1] == "etcdmember" {
+			objects = &state.etcdMembers
+		}
+		*objects = without(*objects, objectOf(*objects, s.find(args[2])))
+	})
+}
+
+// repair does what a finding asks a person to do. It goes by the finding's ID, so that the wording can change.
+func (s *scenario) repair(c *cluster, f fix) {
+	var hosts []*host
+	for _, name := range f.Hosts {
+		if h := s.find(name); h != nil && h.owner == c {
+			hosts = append(hosts, h)
+		}
+	}
+	switch f.ID {
+	case health.HostDown, health.BalancerDown, health.SSHFailed, health.NotJoined:
+		for _, h := range hosts {
+			if !f.alternative {
+				h.repairNetwork()
+				h.powerOn()
+			} else if h.lost {
+				s.removeFromFile(c, h)
+			}
+		}
+	case health.EtcdIsolated, health.EtcdDisagrees, health.BackendDown, health.APIUnreachable, health.AddressDuplicate:
+		for _, h := range s.hosts {
+			h.repairNetwork()
+		}
+	case health.NodeNotReady:
+		for _, h := range filter(hosts, func(h *host) bool { return h.role == worker && !h.outOfService }) {
+			h.repairNetwork()
+			h.powerOn()
+			h.start()
+		}
+	case health.NotForwarded:
+		for _, h := range filter(s.hosts, func(h *host) bool { return h.owner == c && h.serves() }) {
+			s.at(c.file.address).proxy.set(server{h.address, true})
+		}
+	case health.Interrupted:
+		if api := first(c.file.controllers, (*host).serves); len(f.Hosts) == 0 && s.unfinishedCommand(api) != nil {
+			_ = s.commandWithFlags(c, s.unfinishedCommand(api), true) // the next diagnosis shows whether it has helped
+		}
+	case health.EtcdSplit:
+		s.resetOutdated(c, filter(s.hosts, (*host).serves)...)
+	}
+	s.elect()
+}
+
+// checkHealthy checks that a cluster without findings really works.
+func (s *scenario) checkHealthy(c *cluster) {
+	api := s.apiFor(c)
+	if api == nil || !api.serves() {
+		s.fail(adviceWorks, "ha-status finds nothing, but clients have no API")
+	}
+	for _, h := range slices.Concat(c.file.controllers, c.file.workers) {
+		if h.role == controller && (!h.serves() || h.leader != api.leader) || h.kubelet && !s.isReady(h, api) {
+			s.fail(adviceWorks, "ha-status finds nothing, but %s isn't a working part of the cluster", h)
+		}
+	}
+	if missing := c.owed &^ api.data.writes; missing != 0 {
+		s.fail(keepsData, "the cluster is healthy, but lacks the writes %v", missing.numbers())
+	}
+}

@@ -196,7 +196,7 @@ func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
 		Restart: restartOf(s, due), Down: on(filter(due, withFinding(s, health.APIServerDown, health.EtcdDown))).Hosts,
 	}
 	for _, c := range filter(due, func(c controller) bool { return c.Drift.InstallsCharts && !c.Drift.RepairDynamic }) {
-		a.Losses = a.Losses.with(k0s.Losses(installedReleases(s), c.Drift.Charts))
+		a.Losses = a.with(k0s.Losses(installedReleases(s), c.Drift.Charts))
 	}
 	stage.Scope.Members, stage.Checks = s.Etcd.Members, []Check{RepairIsValid}
 	stage.add(a, AwaitRepaired{On: a.On})

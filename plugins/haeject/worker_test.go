@@ -58,7 +58,7 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 				}
 			})
 			if c.unlisted {
-				w.world.workers = nil
+				w.workers = nil
 			}
 			w.w1, w.w2 = w.join(first), w.join(second)
 			c.attack(w)

@@ -27,7 +27,7 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 		}
 	}
 	reporter := o.Reporter(report.ModePlain)
-	defer reporter.Close()
+	defer func() { _ = reporter.Close() }() // it only shows warnings
 	connect := machine.ConnectBy(o.Connector(reporter)).WithTimeout(o.Timeout)
 	if o.File == "" {
 		began := time.Now()

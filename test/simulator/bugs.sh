@@ -23,10 +23,10 @@ for bug; do
     { time "$work/simulator" -test.run TestSimulate -seed "${SEED:-1}" -scenarios "${SCENARIOS:-100000}" \
         >"$work/log" 2>&1 || true; } 2>"$work/time"
     seconds=$(awk '{ printf "%.1f", $1 + $2 }' "$work/time")
-    # Each patch names the rule that its bug breaks, so that another failure doesn't count.
+    # Each patch has a pattern for the rules that its bug breaks, so that another failure doesn't count.
     rule=$(sed -n 's/^Breaks: //p' "$bugs/$bug.patch")
-    if [[ $(grep -m 1 -o 'scenario [0-9]* (seed .*' "$work/log") =~ ^(scenario [0-9]+).*breaks\ $rule:.*\ --\ (.*) ]]; then
-        echo "$bug: found in ${BASH_REMATCH[1]}, after $seconds s of CPU time ($rule: ${BASH_REMATCH[2]})"
+    if [[ $(grep -m 1 -o 'scenario [0-9]* (seed .*' "$work/log") =~ ^(scenario [0-9]+).*breaks\ ($rule):.*\ --\ (.*) ]]; then
+        echo "$bug: found in ${BASH_REMATCH[1]}, after $seconds s of CPU time (${BASH_REMATCH[2]}: ${BASH_REMATCH[3]})"
     else
         failed=1
         cat "$work/log"

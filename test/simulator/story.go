@@ -78,7 +78,7 @@ func (w *world) describe() string {
 		h.describe(&text)
 		text.WriteString("\n")
 		if h.leader == h {
-			h.data.objects.describe(&text)
+			h.data.describe(&text)
 		}
 	}
 	return text.String()

@@ -83,7 +83,6 @@ func (cp *ControlPlane) CheckHosts(lb *config.LoadBalancer) []error {
 	return append(cp.CheckRoles(), cp.Identity(lb).CheckControllers(health.Elsewhere, cp.Seed.inspected())...)
 }
 
-
 // CheckRoles returns an error for each controller that runs a k0s whose cluster is unknown.
 func (cp *ControlPlane) CheckRoles() []error {
 	var problems []error

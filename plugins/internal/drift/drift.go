@@ -111,11 +111,11 @@ func CompareHosts(ctx context.Context, cp *controlplane.ControlPlane, workers []
 }
 
 // Since returns the hosts and objects with changes that an earlier comparison didn't find. It leaves out the hosts
-// on which k0s had no process then, or whose update was interrupted, because k0s may keep starting and ending there.
+// whose update was interrupted before that comparison, because k0s may keep starting and ending there.
 func (d *Drift) Since(earlier *Drift) []string {
 	known, flapping := earlier.changesByName(), map[string]bool{}
 	for _, u := range earlier.Hosts() {
-		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted || len(u.Service.Args) == 0
+		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted
 	}
 	var names []string
 	for name, changes := range d.changesByName() {

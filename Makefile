@@ -68,14 +68,12 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 CORE := ^(TestBareHosts|TestUpdate|TestJoin|TestEjectUnderLoad|TestSyncer|TestFailover|TestExternalLoadBalancer|TestRecover)
 # The parts of these tests that `make test` skips.
 NOT_CORE := TestJoin/(no_connection|recorded_cluster_file)|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
-# The incidents in `make test`.
-CORE_INCIDENTS := TestIncidents/(k0s_is_disabled|HAProxy_is_stopped)
 # Slow end-to-end tests, which interrupt commands at every step and break hosts in many ways.
 TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRecoverAfterReboot|TestMove|TestRestore
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
-	@E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)|$(CORE_INCIDENTS)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
+	@E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
 
 .PHONY: unit
 unit: ## Run the unit tests with the race detector

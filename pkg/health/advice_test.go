@@ -69,6 +69,9 @@ func adviceCases() []adviceCase {
 		{situation{"a worker has joined after the backup", NodeNotReady, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}, Server: s.Endpoint.URL, CA: s.CA()})
 		}}, "restart", ""},
+		{situation{"a worker without a Node uses a previous address", NodeNotReady, func(s healthy) {
+			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active", Bypasses: true}, Server: "https://old", CA: s.CA()})
+		}}, "ha-init", ""},
 		{situation{"a worker uses a controller's previous address", NodeNotReady, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
 		}}, "ha-init", ""},

@@ -54,7 +54,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case !w.Joined() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
 		return finding(JoinUnfinished, Problem, h.Name, "the worker %s hasn't finished joining", h.Name).
 			fix(d.command("To finish that", "ha-join", h.Target)), true
-	case w.Bypasses && d.nodeIsDown(h.Node) && d.kubeletsCanReport():
+	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
 		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
 			fix(d.command("To change that", "ha-init")), true
 	case w.Joined() && w.CA == d.CA() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -51,6 +52,11 @@ func adviceCases() []adviceCase {
 			s.wipe(0)
 			s.wipe(1)
 			s.powerOff(2)
+		}}, manual, manual},
+		{situation{"a controller is lost, and only a learner is left", HostDown, func(s healthy) {
+			s.wipe(0)
+			s.powerOff(2)
+			s.eachView(func(v *etcd.View) { v.Status.Learner = true })
 		}}, manual, manual},
 		{situation{"a controller is lost during a restore", HostDown, func(s healthy) {
 			s.stop(0, 1)

@@ -80,7 +80,9 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 
 // hasDataToRecover reports whether a reachable controller has data that ha-recover can continue with.
 func (d *diagnosis) hasDataToRecover() bool {
-	hasVotersData := func(c Controller) bool { return c.EtcdData && (c.Stored == nil || !c.Stored.Status.Learner) }
+	hasVotersData := func(c Controller) bool {
+		return c.EtcdData && !d.Etcd.Views[c.MemberID].Status.Learner && (c.Stored == nil || !c.Stored.Status.Learner)
+	}
 	return slices.ContainsFunc(d.Controllers, hasVotersData) && !slices.ContainsFunc(d.Controllers, needsBackup)
 }
 

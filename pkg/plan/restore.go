@@ -128,6 +128,8 @@ func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
 	var left Stage
 	for _, w := range s.Workers {
 		switch _, hasNode := s.NodeOf(w.Host); {
+		case s.Objects.Unknown != nil && slices.Contains(seed.Checkpoint.OutOfService, w.Target): // its mark is unreadable
+			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))
 		case hasNode || s.Objects.Unknown != nil:
 		case isStopped(w) || slices.Contains(seed.Checkpoint.OutOfService, w.Target):
 			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))

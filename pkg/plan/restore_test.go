@@ -97,6 +97,10 @@ func restoreCases() goalCases {
 		}, replaces("cp1")},
 		"a rerun may have the original's workers in its file": {1, 0, func(d draft) { d.markRestored(0).Restoring = true },
 			[]string{string(WorkersUseOurServers), "restart-workers(w1)"}},
+		"a worker stays out of service while the restored API is down": {1, 0, func(d draft) {
+			d.markRestored(0).OutOfService = []string{d.Workers[0].Target}
+			d.stop(1)
+		}, []string{"ignored(w1)", "hooks-after(cp1)"}},
 	}
 }
 

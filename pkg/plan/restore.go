@@ -34,10 +34,10 @@ func (g Restore) next(s *health.Snapshot) Stage {
 	if problems := append(sshProblems(unreachable(s)), balancerProblems(s)...); len(problems) > 0 {
 		return refuse(problems...)
 	}
-	if strangers := foreignHosts(s, s.Identity().OfBackup(g.Backup.CA)); len(strangers) > 0 {
+	if foreign := foreignHosts(s, s.Identity().OfBackup(g.Backup.CA)); len(foreign) > 0 {
 		// Usually, it's the wrong backup. The advice of other checks would be for the wrong cluster.
 		return refuse(fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other "+
-			"hosts in the cluster file", health.List(strangers), g.Backup.Origin))
+			"hosts in the cluster file", health.List(foreign), g.Backup.Origin))
 	}
 	switch seed, restored := g.restoredOn(s); {
 	case !restored:

@@ -65,8 +65,8 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
 		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(toHosts))
 		conn.cp.Inspect(ctx)
-		strangers := conn.cp.Identity(o.Cluster.LoadBalancer).CheckOneCluster()
-		if err := cmp.Or(cli.Preflight(strangers), o.CheckRecordedFile(conn.cp)); err != nil {
+		problems := conn.cp.Identity(o.Cluster.LoadBalancer).CheckOneCluster()
+		if err := cmp.Or(cli.Preflight(problems), o.CheckRecordedFile(conn.cp)); err != nil {
 			conn.close()
 			return nil, err
 		}

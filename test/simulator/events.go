@@ -156,7 +156,7 @@ func (s *scenario) reboot(c *cluster) {
 func (s *scenario) partition(c *cluster) {
 	for range 1 + s.rand.IntN(2) {
 		h := s.anyHost(c)
-		s.tell("%s is cut off from the user's network.", h)
+		s.tell("%s is disconnected from the user's network.", h)
 		h.network = usersNetwork + 1
 	}
 }

@@ -68,8 +68,8 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 CORE := ^(TestBareHosts|TestUpdate|TestJoin|TestEjectUnderLoad|TestSyncer|TestFailover|TestExternalLoadBalancer|TestRecover)
 # The parts of these tests that `make test` skips.
 NOT_CORE := TestJoin/(no_connection|recorded_cluster_file)|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
-# Slow end-to-end tests, which interrupt commands at every step and break hosts in many ways.
-TORTURE := KilledAtAnyStep|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestRecoverAfterReboot|TestMove|TestRestore
+# Slow end-to-end tests, which interrupt commands and break hosts in many ways.
+TORTURE := TestInterrupted|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestMove|TestRestore
 
 .PHONY: test
 test: ## Run the tests that every change has to pass

@@ -30,6 +30,38 @@ func TestDropped(t *testing.T) {
 	}
 }
 
+// TestUnreadable checks the steps of turning on encryption, and of replacing a key.
+func TestUnreadable(t *testing.T) {
+	config := func(names string) Config {
+		r := rule{resources: []string{"secrets"}}
+		for name := range strings.FieldsSeq(names) {
+			key := Key{provider: "secretbox", name: name}
+			if name == identity {
+				key = Key{provider: identity}
+			}
+			r.keys = append(r.keys, key)
+		}
+		return Config{r}
+	}
+	for _, c := range []struct {
+		writer, reader string
+		want           bool
+	}{
+		{"identity a", "", false},
+		{"a identity", "", true},
+		{"a identity", "identity a", false},
+		{"identity a", "a", true},
+		{"b a", "a", true},
+		{"a b", "a", false},
+		{"b a", "a b", false},
+		{"b a", "b", false},
+	} {
+		if _, got := Unreadable(config(c.writer), config(c.reader)); got != c.want {
+			t.Errorf("one writes with %q, another reads with %q: got %t", c.writer, c.reader, got)
+		}
+	}
+}
+
 func FuzzParse(f *testing.F) {
 	f.Add(wildcard)
 	f.Add("resources: [{resources: [secrets], providers: []}]")

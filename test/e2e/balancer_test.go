@@ -13,11 +13,10 @@ import (
 	"time"
 )
 
-// TestTheUsersOwnConfigurationStays uses a configuration with CRLF line endings, tabs, quotes and comments, and without a newline
-// at the end.
-func TestTheUsersOwnConfigurationStays(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, guide[0], "haproxy:haproxy")
+// TestHAProxy tests the health check "readyz", in an HAProxy that also serves something else. The user's configuration has CRLF line
+// endings, tabs, quotes and comments, and no newline at the end.
+func TestHAProxy(t *testing.T) {
+	s := newSite(t, guide[0], guide[1], guide[2], loadBalancer+":haproxy")
 	users := strings.Join([]string{
 		"# my own load balancer", "global", "\tuser haproxy", "  group   haproxy", "", "defaults my-defaults", "    mode http",
 		"    timeout connect 5s # five", "    timeout client  50s", "    timeout server  50s", "    option httplog", "",
@@ -32,9 +31,9 @@ func TestTheUsersOwnConfigurationStays(t *testing.T) {
 	put(users + "\r\n")
 	s.sh(loadBalancer, "systemctl restart haproxy")
 	put(users) // HAProxy 2.6 wouldn't start without the final newline, but some editors omit it
-	s.write(clusterFile{members: controller(guide[0])})
+	s.write(clusterFile{members: controller(guide...)})
 	s.mustInit()
-	s.checkServers(loadBalancer, guide[0])
+	s.checkServers(loadBalancer, guide...)
 	data, err := s.host(loadBalancer).ReadFile(t.Context(), "/etc/haproxy/haproxy.cfg")
 	if err != nil {
 		t.Fatal(err)
@@ -48,13 +47,6 @@ func TestTheUsersOwnConfigurationStays(t *testing.T) {
 	if code := s.sh(loadBalancer, "curl -s -o /dev/null -w '%{http_code}' http://127.0.0.1:8080/"); code != "503" {
 		t.Errorf("the user's frontend responds with %s, want 503", code)
 	}
-}
-
-// TestHealthOfAPIServersDecidesAboutRotation tests the health check "readyz".
-func TestHealthOfAPIServersDecidesAboutRotation(t *testing.T) {
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
 
 	t.Run("an etcd leader election doesn't mark healthy servers down", func(t *testing.T) {
 		s := s.in(t)

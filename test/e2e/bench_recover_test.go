@@ -41,7 +41,7 @@ func TestBenchRecover(t *testing.T) {
 			}
 			return false
 		}
-		if r := s.follow(haRecover, nil, confirmed, "--yes", "--powered-off="+strings.Join(lost, ",")); r.code != 0 {
+		if r := s.follow(haRecover, confirmed, "--yes", "--powered-off="+strings.Join(lost, ",")); r.code != 0 {
 			t.Fatalf("exit code %d", r.code)
 		}
 		recovered = append(recovered, <-ready)

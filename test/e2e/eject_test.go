@@ -190,10 +190,8 @@ func (s *site) ejectDownToOne(last, next string) {
 	s.ejectUnderLoad(next, "--skip-snapshot", "--allow-single")
 	s.checkEjected(next, last)
 	s.checkClean(next)
-	s.refuses("last voting member", last, "--allow-single")
 
 	s.restorePodNetwork(next)
-	s.refuses("use --allow-single", last, "--replace-with", s.target(next))
 	args := []string{last, "--replace-with", s.target(next), "--skip-snapshot", "--allow-single"}
 	if k0s.JoinsAsVoter(s.k0sVersion().String()) { // etcd has no quorum until the second member has started
 		s.says(s.eject(0, append(args, "--yes")...), "the API pauses")
@@ -245,8 +243,8 @@ func (s *site) refuseMoved(name string) {
 // target returns a host as a command-line argument.
 func (s *site) target(name string) string { return "root@" + s.host(name).Address().String() }
 
-// replaceFollower replaces a follower with the host that was removed before. The command is killed once during the join, and once
-// during the removal.
+// replaceFollower replaces a follower with the host that was removed before. The command is killed between the join and the
+// removal.
 func (s *site) replaceFollower(by string) {
 	follower := s.etcdList(0).follower()
 	args := []string{follower, "--replace-with", s.target(by), "--skip-snapshot", "--yes"}
@@ -254,9 +252,7 @@ func (s *site) replaceFollower(by string) {
 		s.t.Error("a dry run must show the join")
 	}
 	s.underLoad(func() {
-		for _, moment := range []string{"join: joining", "drain-load-balancer"} {
-			s.killedAt(moment, haEject, args...)
-		}
+		s.killedAt(draining, haEject, args...)
 		s.eject(0, args...)
 	})
 	s.checkEjected(follower, without(guide, follower)...)

@@ -134,7 +134,7 @@ func TestLoadBalancerChangedByHand(t *testing.T) {
 	follow := func(plugin, action, name string, args ...string) {
 		t.Helper()
 		changed := false
-		r := s.follow(plugin, nil, func(moment string) bool {
+		r := s.follow(plugin, func(moment string) bool {
 			if !changed && strings.Contains(moment, "load-balancer: waiting") {
 				changed = true
 				change(action, name)

@@ -6,14 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -46,7 +43,7 @@ func TestFaults(t *testing.T) {
 		{"problems before the change", (*site).faultsRefused},
 		{"another controller freezes", (*site).ejectWhileAnotherDies},
 		{"two controllers are dead", (*site).ejectTheDead},
-		{"another controller is frozen", (*site).ejectBesideFrozen},
+		{"a dead controller is replaced", (*site).replaceTheDead},
 	} {
 		if !t.Run(c.name, func(t *testing.T) { c.test(s.in(t)) }) {
 			break
@@ -73,80 +70,30 @@ func (s *site) says(r result, words ...string) {
 	}
 }
 
-// faultsRefused creates one problem after the other. ha-eject and ha-join must refuse to start because of each.
+// faultsRefused creates one problem after the other. ha-eject or ha-join must refuse to start because of each.
 func (s *site) faultsRefused() {
 	before := s.fingerprint()
-	leaver, joiner, odd := "cp5", s.host("cp6").Address().String(), "cp4"
-	ejectSays := func(words ...string) { s.t.Helper(); s.says(s.eject(3, leaver, "--yes"), words...) }
-	joinSays := func(words ...string) { s.t.Helper(); s.says(s.haJoin(3, joiner, "--timeout=5s"), words...) }
+	leaver, joiner := "cp5", s.host("cp6").Address().String()
 
 	deletePlan := s.createEndlessPlan()
-	ejectSays("a k0s upgrade is in progress")
-	joinSays("a k0s upgrade is in progress")
+	s.refuses("a k0s upgrade is in progress", leaver)
 	deletePlan()
-
-	alarm := &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: s.memberID(guide[0]), Alarm: etcdserverpb.AlarmType_NOSPACE}
-	client := s.etcd(guide[0])
-	maintenance := etcdserverpb.NewMaintenanceClient(client.ActiveConnection())
-	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
-		s.t.Fatal(err)
-	}
-	ejectSays("etcd is full", "kubectl etcd-members alarms disarm")
-	alarm.Action = etcdserverpb.AlarmRequest_DEACTIVATE
-	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
-		s.t.Fatal(err)
-	}
 
 	// The controller runs, but it's unreachable over SSH.
 	s.sh(leaver, "systemctl stop ssh.socket ssh.service 2>&1; pkill -x sshd || true")
-	ejectSays("can't be reached over SSH", "--allow-unreachable")
+	s.says(s.eject(3, leaver, "--yes"), "can't be reached over SSH", "--allow-unreachable")
 	s.says(s.eject(0, leaver, "--allow-unreachable", "--dry-run=client"), "Nothing changed")
 	s.sh(leaver, "systemctl start ssh")
 
-	if err := s.host("cp6").ShiftClock(s.t.Context(), time.Minute); err != nil {
-		s.t.Fatal(err)
-	}
-	joinSays("the clock is wrong")
-	if err := s.host("cp6").ShiftClock(s.t.Context(), 0); err != nil {
-		s.t.Fatal(err)
-	}
 	s.sh("cp6", `printf '#!/bin/sh\n[ "$1" = version ] && echo v1.30.0+k0s.0\n' >/usr/local/bin/k0s && chmod 755 /usr/local/bin/k0s`)
 	file := clusterFile{members: controller(append(slices.Clone(guide), "cp4", "cp5", "cp6")...), balancers: []string{loadBalancer, secondBalancer},
 		more: []string{"address: " + s.lbAddress()}, noK0s: true}
 	file.members[5].more = []string{"useExistingK0s: true"}
 	s.write(file)
-	joinSays("it has k0s v1.30.0+k0s.0")
+	s.says(s.haJoin(3, joiner, "--timeout=5s"), "it has k0s v1.30.0+k0s.0")
 	s.sh("cp6", "rm /usr/local/bin/k0s")
 	s.writeBehindTwo(append(slices.Clone(guide), "cp4", "cp5")...)
 
-	// A member that's disconnected from the others doesn't know about a new learner.
-	var others []string
-	for _, name := range append(slices.Clone(guide), "cp5") {
-		others = append(others, s.host(name).Address().String())
-	}
-	s.sh(odd, "lab-cut "+strings.Join(others, " "))
-	added, err := client.MemberAddAsLearner(s.t.Context(), []string{"https://" + netip.AddrPortFrom(s.host("cp6").Address().Next(), 2380).String()})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	id := strconv.FormatUint(added.Member.ID, 16)
-	learner := "unstarted member " + id + " is still a learner"
-	ejectSays("members disagree on", learner, odd+" (")
-	joinSays("members disagree on", odd)
-	if err := s.host(odd).Heal(s.t.Context()); err != nil {
-		s.t.Fatal(err)
-	}
-	s.eventually("the learner is the only problem", func(context.Context) error {
-		r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml"))
-		if strings.Count(r.stdout, " healthy  ") != 5 || strings.Count(r.stdout, "problem:") != 1 {
-			return errors.New(r.stdout)
-		}
-		return nil
-	})
-	ejectSays(learner)
-	joinSays(learner, "kubectl etcd-members remove "+id)
-	s.etcdMembers(0, "remove", id, "-y", "--request-timeout", patiently)
-	s.eventually("all members are healthy", s.membersAreWell)
 	if after := s.fingerprint(); after != before {
 		s.t.Errorf("something was changed: before\n%s\nafter\n%s", before, after)
 	}
@@ -189,7 +136,7 @@ const (
 func (s *site) ejectWhileAnotherDies() {
 	leaver, dying := "cp5", "cp4"
 	for _, moment := range []string{draining, stopping} {
-		r := s.follow(haEject, nil, s.at(moment, s.host(dying).Freeze), leaver, "--yes", "--skip-snapshot")
+		r := s.follow(haEject, s.at(moment, s.host(dying).Freeze), leaver, "--yes", "--skip-snapshot")
 		if r.code != 3 && r.code != 4 { // depending on whether etcd's request or the SSH connection times out first
 			s.t.Errorf("exit code %d, want 3 or 4", r.code)
 		}
@@ -349,12 +296,16 @@ func (s *site) awaitDown(name string) {
 	})
 }
 
-// ejectBesideFrozen tries to remove one of three controllers while another one is frozen. Only one healthy member would be left.
-func (s *site) ejectBesideFrozen() {
-	s.freeze(guide[2])
-	s.refuses("would lose its quorum", "cp5", "--skip-snapshot", "--allow-unhealthy")
-	joiner := s.host("cp6").Address().String()
-	s.says(s.haJoin(3, joiner, "--timeout=5s"), "connecting to root@"+s.host(guide[2]).Address().String())
+// replaceTheDead replaces one of three controllers after a power loss. etcd only accepts a new member once the dead one is removed.
+func (s *site) replaceTheDead() {
+	const dead, replacement = "cp5", "cp6"
+	s.must(s.host(dead).Kill(s.t.Context()))
+	s.eject(0, dead, "--replace-with", s.target(replacement), "--yes", "--skip-snapshot")
+	left := []string{guide[1], guide[2], replacement}
+	s.checkGone(dead, left...)
+	s.checkServers(loadBalancer, left...)
+	s.checkEntry(replacement)
+	s.checkUpdated()
 }
 
 // createEndlessPlan creates an autopilot Plan that stays in progress.

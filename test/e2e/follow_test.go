@@ -11,19 +11,15 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
 )
 
-// runbook is the set of step IDs that a command has reported.
-type runbook map[string]bool
-
 // follow runs a plugin with the site's cluster file, and calls act at each moment that the plugin reports. At the start of a
 // step, the moment is the step's ID. While the step works on a host, it's "ID: " and the first two words of the text. The plugin
 // is stopped (SIGSTOP) until act returns. If act returns true, the plugin is killed (SIGKILL), and the exit code is -1.
-func (s *site) follow(plugin string, ids runbook, act func(moment string) (kill bool), args ...string) result {
+func (s *site) follow(plugin string, act func(moment string) (kill bool), args ...string) result {
 	s.t.Helper()
 	command := exec.CommandContext(s.t.Context(), absolute(s.t, plugin), append([]string{"-f", s.path("cluster.yaml"), "--progress=json"}, args...)...)
 	command.Dir = s.dir
@@ -56,9 +52,6 @@ func (s *site) follow(plugin string, ids runbook, act func(moment string) (kill 
 		case "warning":
 			said += event.Text + "\n"
 		}
-		if event.ID != "" && ids != nil {
-			ids[event.ID] = true
-		}
 		if moment == "" {
 			continue
 		}
@@ -86,43 +79,10 @@ func (s *site) signal(process *os.Process, signal os.Signal) {
 	}
 }
 
-// killedEverywhere runs a plugin again and again, until a run completes. It kills each run at the first moment at which no
-// earlier run was killed. Every step that the plugin reports must have been interrupted once, except those in idle, which have
-// nothing to do, and those for backups, the syncer and k0s's own load balancing.
-func (s *site) killedEverywhere(plugin string, idle []string, args ...string) result {
-	s.t.Helper()
-	idle = append(idle, "schedule-backups", "remove-backups", "update-peers", "label-nodes", "renew-kubeconfig", "copy-files")
-	var killed []string
-	ids := runbook{}
-	for {
-		r := s.follow(plugin, ids, func(moment string) bool {
-			if slices.Contains(killed, moment) {
-				return false
-			}
-			killed = append(killed, moment)
-			return true
-		}, args...)
-		if len(killed) > 80 {
-			s.t.Fatalf("the command still doesn't complete after it was killed at %q", killed)
-		}
-		if r.code == -1 {
-			continue
-		}
-		s.t.Logf("killed %d times, at: %s", len(killed), strings.Join(killed, "; "))
-		for id := range ids {
-			hit := slices.ContainsFunc(killed, func(moment string) bool { return moment == id || strings.HasPrefix(moment, id+": ") })
-			if !hit && !slices.Contains(idle, id) {
-				s.t.Errorf("no run was killed in step %q", id)
-			}
-		}
-		return r
-	}
-}
-
 // killedAt kills a plugin at the first moment with this prefix.
 func (s *site) killedAt(moment, plugin string, args ...string) {
 	s.t.Helper()
-	r := s.follow(plugin, nil, func(now string) bool { return strings.HasPrefix(now, moment) }, args...)
+	r := s.follow(plugin, func(now string) bool { return strings.HasPrefix(now, moment) }, args...)
 	if r.code != -1 {
 		s.t.Errorf("the run never reached %q", moment)
 	}

@@ -110,7 +110,7 @@ func (s *site) joinRefused() {
 func (s *site) joinCutFromMembers() {
 	joiner := s.host("cp4")
 	learned := false
-	r := s.follow(haJoin, nil, func(moment string) bool {
+	r := s.follow(haJoin, func(moment string) bool {
 		if moment == joining {
 			s.cutFromMembers(joiner)
 		}
@@ -152,7 +152,7 @@ func (s *site) cutFromMembers(joiner *lab.Host) {
 // joinCutOff disconnects the new controller from the network during the join, before it's a voter.
 func (s *site) joinCutOff() {
 	joiner := s.host("cp4")
-	r := s.follow(haJoin, nil, func(moment string) bool {
+	r := s.follow(haJoin, func(moment string) bool {
 		if moment == joining {
 			s.cutFromMembers(joiner)
 		}

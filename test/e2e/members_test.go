@@ -149,6 +149,7 @@ func TestEtcdMembers(t *testing.T) {
 		{"frozen", (*site).membersFrozen},
 		{"watch", (*site).membersWatch},
 		{"unstarted", (*site).membersUnstarted},
+		{"large defrag", (*site).membersDefragLarge},
 		{"remove", (*site).membersRemove},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(s.in(t)) })
@@ -283,6 +284,17 @@ func (s *site) membersDefrag() {
 		s.t.Errorf("the leader, %s, must be the last", leader)
 	}
 	s.etcdList(0)
+}
+
+// membersDefragLarge defragments a database that blocks its member for seconds, while clients send requests.
+func (s *site) membersDefragLarge() {
+	client, value := s.etcd(guide[0]), strings.Repeat("x", 1<<20)
+	for i := range 330 {
+		_, err := client.Put(s.t.Context(), "/ballast/"+strconv.Itoa(i), value)
+		s.must(err)
+	}
+	s.underLoad(func() { s.says(s.etcdMembers(0, "defrag", "--yes"), "defragmenting") })
+	s.checkUpdated()
 }
 
 // membersLock checks that two commands can't change the control plane at the same time.

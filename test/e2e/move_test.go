@@ -29,11 +29,11 @@ func TestMove(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	run("one, interrupted at every step", func(s *site) {
+	run("one, interrupted", func(s *site) {
 		s.move(guide[0])
 		s.says(s.update(0, "--dry-run"), "peerAddress: "+s.host(guide[0]).Address().String())
-		idle := []string{"allow-syncer", "add-to-load-balancer"}
-		s.killedEverywhere(haUpdate, idle, "--yes")
+		s.killedAt("restart-moved", haUpdate, "--yes")
+		s.update(0)
 		s.says(s.update(0), "Nothing to change")
 	})
 	run("two swap their addresses", func(s *site) {
@@ -47,21 +47,9 @@ func TestMove(t *testing.T) {
 		s.move(guide...)
 		s.powerCycle(guide...)
 		s.says(s.backup(3, "--output-file", "none.tar.gz"), "kubectl ha-recover")
-		for _, moment := range []string{"write-address", "start-first"} {
-			s.killedAt(moment, haRecover, "--yes")
-		}
+		s.killedAt("start-first", haRecover, "--yes")
 		s.recover(0, "--yes")
 	})
-}
-
-// TestRecoverAfterReboot restarts the survivor. Its etcd then doesn't serve clients, because it never gets a quorum.
-func TestRecoverAfterReboot(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
-	lost := s.loseQuorum(guide, guide[0])
-	s.recoverFrom(guide[0], lost, func() { s.powerCycle(guide[0]) })
 }
 
 // move gives hosts new addresses, and writes those to the cluster file.

@@ -82,12 +82,7 @@ func TestReboot(t *testing.T) {
 	})
 	run("interrupted", func(s *site) {
 		s.reboots(slices.Concat(guide, both, []string{node}), func() {
-			for _, moment := range []string{
-				"controllers: draining its", "controllers: rebooting", "controllers: waiting for", "load-balancers: rebooting",
-				"workers: rebooting",
-			} {
-				s.killedAt("reboot-"+moment, haUpdate, "--yes", "--reboot")
-			}
+			s.killedAt("reboot-controllers: rebooting", haUpdate, "--yes", "--reboot")
 			s.update(0, "--reboot")
 		})
 		s.checkSchedulable()

@@ -133,7 +133,7 @@ func TestRestoreFaults(t *testing.T) {
 		s.sh(spare, linkEtcd)
 		s.killedAt("await-api", haRecover, restore...)
 		s.sh(spare, "k0s stop; k0s reset && rm -r /srv/etcd && "+mountEtcd)
-		s.killedEverywhere(haRecover, restoreIdle, restore...)
+		s.recover(0, restore...)
 		s.checkObjects(spare, keys)
 		s.sh(spare, "test -e /srv/etcd/member/snap/db")
 		s.awaitServers(production)
@@ -157,14 +157,6 @@ func TestRestoreFaults(t *testing.T) {
 			_ = s.host(production).Kill(t.Context()) // it fails the second time
 		}
 	})
-}
-
-// restoreIdle are the steps of a restore that have nothing to do on one controller, or that finish while the next run starts.
-var restoreIdle = []string{
-	"prepare", "hooks-before", "hooks-after", "await-api", "stage-k0s", "save-backup", "stop-all", "keep-data", "change-version",
-	"restore-files", "allow-haproxy", "install-syncer-helper", "assign-address",
-	"add-external-address", "repair-kubernetes-default", "join", "add-to-load-balancer", "set-keepalive", "join-workers",
-	"clear-tokens", "repoint-workers", "write-kubeconfig", "install-syncer", "await-workers",
 }
 
 // newerEtcd returns a k0s whose etcd has a newer minor version than that of the k0s under test.

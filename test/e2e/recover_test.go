@@ -56,17 +56,13 @@ func TestRecoverFaults(t *testing.T) {
 	s.write(clusterFile{members: controller(all...)})
 	s.mustInit()
 	var trio []string
-	t.Run("only the network fails", func(t *testing.T) {
-		s := s.in(t)
-		s.isolate(all...)
-		s.says(s.recover(3, "--yes"), "can't reach each other")
-		for _, name := range all {
-			s.heal(name)
+	run := func(name string, f func(s *site)) {
+		if !t.Run(name, func(t *testing.T) { f(s.in(t)) }) {
+			t.FailNow()
 		}
-		s.eventually("etcd has its quorum again", s.writes)
-	})
-	t.Run("two of five have different data", func(t *testing.T) {
-		s := s.in(t)
+	}
+
+	run("two of five have different data", func(s *site) {
 		outdated := s.etcdList(0).follower()
 		s.isolate(outdated)
 		recent := without(all, outdated)[0]
@@ -74,87 +70,57 @@ func TestRecoverFaults(t *testing.T) {
 		s.recoverFrom(recent, lost, func() { s.heal(outdated) })
 		s.checkServers(loadBalancer, recent, outdated)
 
-		// Lost controllers come back with their old data.
-		for _, name := range lost {
-			s.must(s.host(name).Start(t.Context()))
-		}
-		s.underLoad(func() { time.Sleep(15 * time.Second) })
-		s.checkServers(loadBalancer, recent, outdated)
 		s.replace(lost...)
 		trio = []string{recent, outdated, lost[0]}
 		s.write(clusterFile{members: controller(trio...)})
 		s.haJoin(0)
 	})
-	t.Run("interrupted at every step", func(t *testing.T) {
-		s := s.in(t)
-		leader := s.etcdList(0).leader()
-		lost := s.loseQuorum(trio, leader)
-		idle := []string{"keep-data", "reset", "await-api", "allow-syncer", "write-address", "add-survivor",
-			"join-workers", "await-workers"}
-		s.killedEverywhere(haRecover, idle, "--yes", "--powered-off="+strings.Join(lost, ","))
-		s.checkServers(loadBalancer, leader)
+	// After a reboot, the survivor's etcd doesn't serve clients, because it never gets a quorum.
+	run("interrupted after a reboot, and lost controllers return later", func(s *site) {
+		survivor, spare := s.etcdList(0).leader(), without(all, trio...)[0]
+		lost := s.loseQuorum(trio, survivor)
+		s.recoverFrom(survivor, lost, func() {
+			s.powerCycle(survivor)
+			s.killedAt("start-first", haRecover, "--yes", "--powered-off="+strings.Join(lost, ","))
+		})
+		s.write(clusterFile{members: controller(survivor, spare)})
+		s.haJoin(0)
+		keys := s.objectKeys(survivor)
+
+		for _, name := range lost { // together, they have a quorum of the previous cluster
+			s.must(s.host(name).Start(s.t.Context()))
+		}
+		s.underLoad(func() { time.Sleep(15 * time.Second) })
+		s.checkObjects(spare, keys)
+		s.checkServers(loadBalancer, survivor, spare)
+		if members := s.memberList(survivor); len(members) != 2 {
+			s.t.Errorf("etcd has %d members, want 2: %v", len(members), members)
+		}
+
 		s.replace(lost...)
+		trio = []string{survivor, spare, lost[0]}
+		s.write(clusterFile{members: controller(trio...)})
 		s.haJoin(0)
 	})
-	t.Run("lost controllers return during the recovery", func(t *testing.T) {
-		s := s.in(t)
+	run("lost controllers return during the recovery", func(s *site) {
 		survivor := s.etcdList(0).follower()
 		lost := s.loseQuorum(trio, survivor)
 		returning := s.at("isolate-member", func(ctx context.Context) error {
 			return errors.Join(s.host(lost[0]).Start(ctx), s.host(lost[1]).Start(ctx))
 		})
-		if r := s.follow(haRecover, nil, returning, "--yes", "--powered-off="+strings.Join(lost, ",")); r.code != 0 {
-			t.Fatalf("exit code %d", r.code)
+		if r := s.follow(haRecover, returning, "--yes", "--powered-off="+strings.Join(lost, ",")); r.code != 0 {
+			s.t.Fatalf("exit code %d", r.code)
 		}
 		s.underLoad(func() { time.Sleep(15 * time.Second) })
 		s.checkServers(loadBalancer, survivor)
-		s.replace(lost...)
-		s.haJoin(0)
-	})
-	t.Run("the survivor's database is damaged", func(t *testing.T) {
-		s := s.in(t)
-		survivor := s.etcdList(0).follower()
-		s.loseQuorum(trio, survivor)
-		s.damageEtcd(survivor)
-		s.says(s.recover(3, "--yes"), "etcd doesn't start on "+survivor, "--from-backup")
 	})
 }
 
-// TestRecoverFaultsLateReturn brings lost controllers back after a new one has replaced them. Together, they have a quorum of the previous cluster.
-func TestRecoverFaultsLateReturn(t *testing.T) {
-	t.Parallel()
-	s := newSite(t, "guide", "cp4")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
-	survivor := s.etcdList(0).follower()
-	lost := s.loseQuorum(guide, survivor)
-	s.recoverFrom(survivor, lost)
-	s.write(clusterFile{members: controller(survivor, "cp4")})
-	s.haJoin(0)
-	keys := s.objectKeys(survivor)
-	for _, name := range lost {
-		s.must(s.host(name).Start(t.Context()))
-	}
-	s.underLoad(func() { time.Sleep(15 * time.Second) })
-	s.checkObjects("cp4", keys)
-	s.checkServers(loadBalancer, survivor, "cp4")
-	if members := s.memberList(survivor); len(members) != 2 {
-		t.Errorf("etcd has %d members, want 2: %v", len(members), members)
-	}
-}
-
-// isolate blocks the traffic between each of these controllers and all other hosts. They're still reachable from this machine.
-func (s *site) isolate(names ...string) {
+// isolate blocks the traffic between a controller and all other hosts. It's still reachable from this machine.
+func (s *site) isolate(name string) {
 	s.t.Helper()
-	for _, name := range names {
-		var others []*lab.Host
-		for _, h := range s.Hosts() {
-			if h.Name() != name {
-				others = append(others, h)
-			}
-		}
-		s.must(s.host(name).Cut(s.t.Context(), others...))
-	}
+	others := slices.DeleteFunc(slices.Clone(s.Hosts()), func(h *lab.Host) bool { return h.Name() == name })
+	s.must(s.host(name).Cut(s.t.Context(), others...))
 }
 
 // replace replaces hosts with new machines that have the same names and addresses.

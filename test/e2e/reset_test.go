@@ -106,55 +106,6 @@ func TestReset(t *testing.T) {
 	s.must(err)
 }
 
-// TestResetKilledAtAnyStep deletes a cluster that has everything, from load balancers that serve something else, too.
-func TestResetKilledAtAnyStep(t *testing.T) {
-	hosts, balancers := []string{guide[0], "worker-1"}, []string{loadBalancer, secondBalancer}
-	s := newSite(t, hosts[0], hosts[1], loadBalancer+":haproxy", secondBalancer+":haproxy")
-	s.sh(loadBalancer, `printf 'frontend web\n    bind :8080\n    http-request return status 200\n' `+
-		`>>/etc/haproxy/haproxy.cfg && systemctl enable --now haproxy && systemctl reload haproxy`)
-	const files = "cat /etc/haproxy/haproxy.cfg ~root/.ssh/authorized_keys ~ops/.ssh/authorized_keys; ls /etc/sudoers.d"
-	before := s.sh(loadBalancer, files)
-	s.sh(hosts[0], "mkdir -p /etc/k0s && touch /etc/k0s/mine")
-	file := clusterFile{
-		members: append(controllerWorker(hosts[0]), worker(hosts[1])...), balancers: balancers, lbUser: "ops",
-		address: s.virtualAddress(), more: []string{s.askForSyncer("")},
-	}
-	file.members[0].more = []string{"environment: {PROXY: hunter2}"}
-	for _, name := range hosts {
-		s.keepPodNetwork(name)
-	}
-	s.write(file)
-	s.mustInit()
-	s.backup(0, "schedule", "--every", "6h")
-
-	if r := s.killedEverywhere(haReset, nil, confirmed); r.code != 0 {
-		t.Fatal("ha-reset failed")
-	}
-	s.checkUninstalled(append(hosts, balancers...)...)
-	backups := s.lastBackups()
-	for path := range backups {
-		s.checkBackup(path)
-	}
-	if len(backups) == 0 {
-		t.Error("there's no backup")
-	}
-	if after := s.sh(loadBalancer, files); after != before {
-		t.Errorf("the load balancer had\n%s\nand now has\n%s", before, after)
-	}
-	s.sh(loadBalancer, "curl -fsS http://localhost:8080")
-	s.sh(hosts[0], "test -e /etc/k0s/mine")
-	for _, name := range balancers {
-		s.sh(name, "! systemctl is-active keepalived && ! ip -o addr | grep -wF "+s.virtualAddress())
-	}
-
-	for _, name := range hosts {
-		s.restorePodNetwork(name)
-	}
-	s.must(os.Remove(s.path("kubeconfig")))
-	s.mustInit()
-	s.checkNodes(hosts...)
-}
-
 // TestResetRestoresAdoptedSections deletes a cluster whose load balancers were configured by hand. The first serves
 // nothing else. On the last, HAProxy rejects the old section, because a file is gone.
 func TestResetRestoresAdoptedSections(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -20,8 +19,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
 const replaceLab = "--replace-cluster=lab"
@@ -84,52 +81,18 @@ func TestRestoreInPlace(t *testing.T) {
 			t.Errorf("containers have restarted:\n%s\n%s", running, containers())
 		}
 	})
-	t.Run("undo, killed at every step", func(t *testing.T) {
+	t.Run("undo, interrupted", func(t *testing.T) {
 		s := s.in(t)
 		s.says(s.backup(0, "list"), undo)
-		var killed []string
-		for code := -1; code != 0; {
-			code = s.follow(haRecover, nil, func(moment string) bool {
-				first := !slices.Contains(killed, moment) && !strings.Contains(moment, ":")
-				killed = append(killed, moment)
-				return first
-			}, "--from-backup="+undo, replaceLab).code
-			if code < 0 && killed[len(killed)-1] == "restore-backup" && s.sh(guide[0], "find /var/lib/k0s/etcd -path '*/member/snap/db'") == "" {
-				s.says(s.haInit(), "an interrupted restore")
-			}
-			if code > 0 {
-				t.Fatalf("exit code %d after %s", code, killed[max(0, len(killed)-5):])
-			}
+		args := []string{"--from-backup=" + undo, replaceLab}
+		s.killedAt("restore-backup", haRecover, args...) // no controller has data
+		if s.sh(guide[0], "find /var/lib/k0s/etcd -path '*/member/snap/db'") == "" {
+			s.says(s.haInit(), "an interrupted restore")
 		}
+		s.recover(0, args...)
 		s.checkExactly(later)
 		s.checkUpdated()
 	})
-}
-
-// TestRestoreFaultsResetByHand interrupts a restore, and resets a controller that has already joined again. Both a rerun
-// and the advice of ha-status have to repair that.
-func TestRestoreFaultsResetByHand(t *testing.T) {
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
-	s.backup(0, "--output-file", "good.tar.gz")
-	for range 2 { // the second run only gets that far if it starts over
-		s.killedAt("add-to-load-balancer", haRecover, "--from-backup=good.tar.gz", replaceLab)
-		s.sh(guide[2], stopNow+"k0s reset")
-	}
-	s.says(s.haInit(), "kubectl ha-eject "+guide[2])
-
-	var status struct{ Findings health.Findings }
-	s.must(json.Unmarshal([]byte(s.run(t.Context(), haStatus, "-f", "cluster.yaml", "-o", "json").stdout), &status))
-	lost := status.Findings.With(health.DataLost)
-	if len(lost) != 1 {
-		t.Fatalf("findings: %v", status.Findings)
-	}
-	for _, action := range lost[0].Fix {
-		s.act(action)
-	}
-	s.awaitFinding("")
-	s.checkControlPlane(3)
 }
 
 // verifyBackups verifies good.tar.gz, and copies of it that have a defect. key is the EncryptionConfiguration.

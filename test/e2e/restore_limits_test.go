@@ -122,7 +122,7 @@ func TestRestoreSparesHosts(t *testing.T) {
 		before := s.sh(withPods, state)
 		s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
 		cut := s.at(joining, func(ctx context.Context) error { return s.host(withPods).Cut(ctx, s.host(guide[0])) })
-		r := s.follow(haRecover, nil, cut, append(restore, "--timeout=30s")...)
+		r := s.follow(haRecover, cut, append(restore, "--timeout=30s")...)
 		s.heal(withPods)
 		if s.says(r, withPods+" is an etcd voter"); r.code != 1 {
 			t.Errorf("exit code %d", r.code)

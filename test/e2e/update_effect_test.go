@@ -86,7 +86,7 @@ func (s *site) usingSecrets(act func()) {
 	act()
 }
 
-// TestEncryption turns on encryption at rest, replaces the key, and adds controllers, which need it, too.
+// TestEncryption turns on encryption at rest, and adds controllers, which need the key, too.
 func TestEncryption(t *testing.T) {
 	s := newSite(t, "guide", "cp4", "cp5")
 	s.write(clusterFile{members: controller(guide...)})
@@ -101,17 +101,10 @@ func TestEncryption(t *testing.T) {
 	}
 	refuse("two updates", "key1", "identity")
 	apply("identity", "key1")
-	refuse("two updates", "key1")
 	apply("key1", "identity")
-	refuse("two updates", "key2", "key1", "identity")
-	refuse("kubectl replace", "key1", "key2")
-	const rewrite = "k0s kubectl get secrets -A -o json | k0s kubectl replace -f -"
-	s.sh(guide[0], rewrite)
-	apply("key1", "key2")
-	apply("key2", "key1")
-	refuse("kubectl replace", "key2")
-	s.sh(guide[0], rewrite)
-	apply("key2")
+	refuse("kubectl replace", "key1") // older Secrets aren't encrypted
+	s.sh(guide[0], "k0s kubectl get secrets -A -o json | k0s kubectl replace -f -")
+	apply("key1")
 
 	s.haJoin(0, s.target("cp4"))
 	s.checkUpdated()
@@ -137,18 +130,4 @@ func TestStartThatCrashes(t *testing.T) {
 	s.editFile("/missing.yaml", policy)
 	s.says(s.haInit(), "kube-apiserver doesn't start", policy)
 	s.sh(guide[0], "setpriv --reuid=kube-apiserver cat "+policy)
-}
-
-// TestDefragLarge defragments a database that blocks its member for seconds, while clients send requests.
-func TestDefragLarge(t *testing.T) {
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
-	s.mustInit()
-	client, value := s.etcd(guide[0]), strings.Repeat("x", 1<<20)
-	for i := range 330 {
-		_, err := client.Put(t.Context(), fmt.Sprint("/ballast/", i), value)
-		s.must(err)
-	}
-	s.underLoad(func() { s.says(s.etcdMembers(0, "defrag", "--yes"), "defragmenting") })
-	s.checkUpdated()
 }

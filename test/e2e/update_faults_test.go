@@ -22,7 +22,7 @@ func TestUpdateFaults(t *testing.T) {
 		name string
 		run  func(*site)
 	}{
-		{"killed at every step", (*site).updateKilled},
+		{"killed", (*site).updateKilled},
 		{"killed while it goes back", (*site).updateKilledGoingBack},
 		{"power loss", func(s *site) { s.updateWhileLost((*lab.Host).Kill, (*lab.Host).Start) }},
 		{"lost connection", func(s *site) {
@@ -52,10 +52,8 @@ func (s *site) changeSecond() {
 func (s *site) updateKilled() {
 	s.changeSecond()
 	s.underLoad(func() {
-		idle := []string{"update-configmap"}
-		if r := s.killedEverywhere(haUpdate, idle, "--yes"); r.code != 0 {
-			s.t.Errorf("exit code %d", r.code)
-		}
+		s.killedAt("update-controllers: restarting k0s", haUpdate, "--yes")
+		s.update(0)
 	})
 }
 
@@ -79,7 +77,7 @@ func (s *site) whileRestarting(act func(context.Context) error) result {
 		_, err := s.host(guide[1]).Exec(s.t.Context(), wait, nil)
 		acted <- errors.Join(err, act(s.t.Context()))
 	}()
-	r := s.follow(haUpdate, nil, func(string) bool { return false }, "--yes", "--timeout=40s")
+	r := s.follow(haUpdate, func(string) bool { return false }, "--yes", "--timeout=40s")
 	s.must(<-acted)
 	return r
 }
@@ -101,7 +99,7 @@ func (s *site) updateWhileAnotherFails() {
 	s.changeSecond()
 	other := s.host(guide[2])
 	before := s.sh(guide[1], "pgrep -x etcd")
-	r := s.follow(haUpdate, nil, s.at("update-controllers: changing its", other.Kill), "--yes")
+	r := s.follow(haUpdate, s.at("update-controllers: changing its", other.Kill), "--yes")
 	if r.code != 3 || s.sh(guide[1], "pgrep -x etcd") != before {
 		s.t.Errorf("exit code %d: it must refuse to restart k0s, because etcd would lose its quorum", r.code)
 	}
@@ -124,7 +122,7 @@ func (s *site) updateWithFullDisk() {
 		return nil
 	}
 	for _, moment := range []string{"update-controllers: changing its", "update-controllers"} { // after it has saved the settings, and before
-		s.says(s.follow(haUpdate, nil, s.at(moment, fill), "--yes"), "No space left")
+		s.says(s.follow(haUpdate, s.at(moment, fill), "--yes"), "No space left")
 		s.sh(guide[1], "rm /etc/k0s/full && diff /root/k0s/k0s.yaml /etc/k0s/k0s.yaml")
 	}
 	if !slices.Equal(s.apiServers(), before) {

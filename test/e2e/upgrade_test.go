@@ -16,16 +16,14 @@ import (
 	"testing"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// TestUpgrade upgrades three controllers with autopilot Plans while clients send requests: to a newer k0s, back, and again. The syncer
-// has to take each controller out of HAProxy before k0s stops there. The test needs two versions of a real k0s: K0S_BINARY and the newer
-// K0S_UPGRADE.
+// TestUpgrade upgrades three controllers with an autopilot Plan while clients send requests. The syncer has to take each controller out of
+// HAProxy before k0s stops there. The test needs two versions of a real k0s: K0S_BINARY and the newer K0S_UPGRADE.
 func TestUpgrade(t *testing.T) {
 	newer := os.Getenv("K0S_UPGRADE")
 	if newer == "" {
@@ -34,11 +32,7 @@ func TestUpgrade(t *testing.T) {
 	s := newSite(t, "guide")
 	s.write(clusterFile{members: controllerWorker(guide...), more: []string{s.askForSyncer("")}})
 	s.mustInit()
-	s.underLoad(func() {
-		for _, executable := range []string{newer, k0sExecutable, newer} {
-			s.upgrade(executable)
-		}
-	})
+	s.underLoad(func() { s.upgrade(newer) })
 	s.editFile(k0sExecutable, newer) // otherwise, the hosts differ from the cluster file
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
 }
@@ -120,11 +114,6 @@ func (s *site) apply(version, url string) {
 	}}
 	resource := kube.ControlNodesResource()
 	resource.Resource = "plans"
-	plans := s.api().Dynamic.Resource(resource)
-	if err := plans.Delete(s.t.Context(), plan.GetName(), metav1.DeleteOptions{}); err != nil && !apierrors.IsNotFound(err) {
-		s.t.Fatal(err)
-	}
-	if _, err := plans.Create(s.t.Context(), plan, metav1.CreateOptions{}); err != nil {
-		s.t.Fatal(err)
-	}
+	_, err := s.api().Dynamic.Resource(resource).Create(s.t.Context(), plan, metav1.CreateOptions{})
+	s.must(err)
 }

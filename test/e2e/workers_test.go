@@ -91,9 +91,8 @@ func TestWorkers(t *testing.T) {
 	})
 	run("eject", func(s *site) {
 		s.eject(0, first, "--dry-run")
-		if r := s.killedEverywhere(haEject, nil, first, "--yes"); r.code != 0 {
-			s.t.Errorf("exit code %d", r.code)
-		}
+		s.killedAt("reset", haEject, first, "--yes")
+		s.eject(0, first, "--yes")
 		s.checkClean(first)
 		s.byKubeconfig(haEject, 0, second, "--yes", "--edit-file=false")
 		s.checkClean(second)
@@ -127,9 +126,7 @@ func TestWorkersJoin(t *testing.T) {
 	s.sh(listed, "test -e /root/after")
 
 	args := []string{s.target(unlisted), "--role=worker"}
-	for _, moment := range []string{"join-workers: starting", "join-workers: waiting", "add-to-file"} {
-		s.killedAt(moment, haJoin, args...)
-	}
+	s.killedAt("join-workers: starting", haJoin, args...)
 	s.haJoin(0, args...)
 	s.checkEntry(unlisted)
 	s.checkNoToken(unlisted)

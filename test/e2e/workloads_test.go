@@ -140,7 +140,7 @@ func TestManifests(t *testing.T) {
 		defer s.keeps(first, second)()
 		write(guide, "listed")
 		begun := 0
-		s.follow(haUpdate, nil, func(moment string) bool {
+		s.follow(haUpdate, func(moment string) bool {
 			if moment == "update-controllers: saving its" {
 				begun++
 			}

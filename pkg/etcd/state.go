@@ -10,26 +10,38 @@ import (
 
 // State combines what the members report about the cluster.
 type State struct {
-	Members []Member         // from all member lists, sorted by name and ID
+	Members []Member         // sorted by name and ID; see NewState
 	Views   map[uint64]View  // from the reachable members, by member ID
 	Silent  map[uint64]error // why members are unreachable, if that's known
 }
 
-// NewState combines the members' views.
+// NewState combines the members' views. If some have a quorum, only their member lists count. The others can be
+// outdated, or from before a recovery.
 func NewState(views []View) State {
 	s := State{Views: map[uint64]View{}, Silent: map[uint64]error{}}
-	known := map[uint64]Member{}
 	for _, v := range views {
 		s.Views[v.Status.ID] = v
+	}
+	if s.HasQuorum() {
+		views = slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !v.HasQuorum() })
+	}
+	s.Members = MembersIn(views...)
+	return s
+}
+
+// MembersIn returns the members that any of the views lists, sorted by name and ID.
+func MembersIn(views ...View) []Member {
+	known := map[uint64]Member{}
+	for _, v := range views {
 		for _, m := range v.Members {
 			if have, found := known[m.ID]; !found || have.Name == "" { // this view may already have the name
 				known[m.ID] = m
 			}
 		}
 	}
-	s.Members = slices.Collect(maps.Values(known))
-	SortMembers(s.Members)
-	return s
+	members := slices.Collect(maps.Values(known))
+	SortMembers(members)
+	return members
 }
 
 // SeenBy returns the state without the views of other members than these.

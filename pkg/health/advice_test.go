@@ -1,6 +1,7 @@
 package health
 
 import (
+	"maps"
 	"slices"
 	"testing"
 
@@ -109,8 +110,27 @@ func adviceCases() []adviceCase {
 			view, members := s.Etcd.Views[s.member(2).ID], slices.Clone(s.Etcd.Members)
 			s.removeMember(2)
 			view.Status.Leader, view.Members = 0, members
-			s.Etcd.Members, s.Etcd.Views[view.Status.ID], s.Controllers[2].MemberID = members, view, view.Status.ID
+			s.Etcd.Views[view.Status.ID], s.Controllers[2].MemberID = view, view.Status.ID
+			s.Etcd = etcd.NewState(slices.Collect(maps.Values(s.Etcd.Views)))
 		}}, "ha-eject", ""},
+		{situation{"a member's host has the data of an abandoned recovery", MemberRemoved, func(s healthy) {
+			s.stop(2)
+			s.Controllers[2].Stored = &etcd.View{Status: etcd.Status{ID: 0xd4}}
+		}}, "ha-eject", ""},
+		{situation{"the quorum needs a voter that still has its token", K0sStopped, func(s healthy) {
+			s.powerOff(1)
+			s.stop(2)
+			s.Controllers[2].Token = true
+		}}, "start", ""},
+		{situation{"etcd waits for a quorum, and the file has other settings", EtcdDown, func(s healthy) {
+			s.powerOff(1, 2)
+			s.failEtcd(0)
+			s.differ(0)
+		}}, "ha-update", "ha-recover"},
+		{situation{"one of two control planes lacks a member", EtcdSplit, func(s healthy) {
+			s.powerOff(2)
+			s.eachView(func(v *etcd.View) { v.Status.Cluster = v.Status.ID })
+		}}, manual, ""},
 		{situation{"ha-init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
 			s.balancer().KeepalivedStopped = true
 		}}, "start", "ha-init"},

@@ -101,7 +101,7 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	}
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
 	quorum := d.Etcd.HasQuorum()
-	lostData := func(c Controller) bool { return c.LostData(d.Etcd.Members) }
+	lostData := func(c Controller) bool { return c.LostData(d.Etcd) }
 	switch {
 	case quorum && lostData(c): // nothing can finish until it's replaced
 		return nil

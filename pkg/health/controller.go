@@ -220,7 +220,7 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 		f = finding(EtcdDown, Unknown, c.Name, "etcd seems to work on "+theHosts+", but didn't respond").detail(f.Detail)
 		return new(f.fix(byHand("Try again. For a slow host, raise --request-timeout.")))
 	case d.differs(c):
-		return new(f.fix(d.restoreSettings()))
+		return new(f.fix(d.restoreSettings()).otherwise(d.replace("If that doesn't help", c)...))
 	case damagedData.MatchString(c.LastError):
 		return new(f.fix(d.replace("To replace its damaged data", c)...))
 	}

@@ -16,8 +16,8 @@ type Diagnosis struct {
 func Diagnose(s *Snapshot) Diagnosis {
 	d := &diagnosis{Snapshot: s, explained: map[string]bool{}}
 	for _, rule := range []func(){
-		d.checkCommands, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkMembers, d.checkDatabase,
-		d.checkComponents, d.checkVersions, d.checkWorkloads, d.checkRisks, d.checkLease, d.checkKubeconfigs,
+		d.checkCommands, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkSplit, d.checkMembers,
+		d.checkDatabase, d.checkComponents, d.checkVersions, d.checkWorkloads, d.checkRisks, d.checkLease, d.checkKubeconfigs,
 	} {
 		rule()
 	}
@@ -32,9 +32,12 @@ func Diagnose(s *Snapshot) Diagnosis {
 	}
 	d.checkAgents()
 	d.checkUnknown()
-	if len(d.findings.With(RestoreUnfinished)) > 0 { // the objects are still the backup's, and may be about another cluster
+	switch {
+	case len(d.findings.With(RestoreUnfinished)) > 0: // the objects are still the backup's, and may be about another cluster
 		d.findings = d.findings.With(RestoreUnfinished, CommandRunning, SSHFailed, HostDown, BalancerDown, DiskFull,
 			ClockSkew, OtherCluster)
+	case len(d.findings.With(EtcdSplit)) > 0: // the other findings mix up two control planes
+		d.findings = d.findings.With(EtcdSplit, CommandRunning, OtherCluster)
 	}
 	return Diagnosis{
 		Findings: slices.Concat(d.findings.Of(Problem), d.findings.Of(Unknown), d.findings.Of(Warning)),

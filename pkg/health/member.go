@@ -10,10 +10,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// LostData reports whether the host is a voter without etcd data. Such a member can't start again.
-func (c Controller) LostData(members []etcd.Member) bool {
-	member, found := c.Member(members)
-	return found && !member.Idle() && c.SSH == nil && !c.EtcdData
+// LostData reports whether the host is a voter without that member's data. Such a member can't start again.
+func (c Controller) LostData(s etcd.State) bool {
+	member, found := c.Member(s.Members)
+	return found && !member.Idle() && c.SSH == nil && (!c.EtcdData || c.HasRemovedData(s))
+}
+
+// HasRemovedData reports whether the host has the data of a member that etcd's quorum doesn't list. Starting k0s there
+// isn't safe: if that data is from another recovery, its etcd tells the members that they were removed, and they stop.
+func (c Controller) HasRemovedData(s etcd.State) bool {
+	return s.HasQuorum() && c.OwnID() != 0 && !etcd.Member{ID: c.OwnID()}.In(s.Members)
 }
 
 // notMember finds a host that isn't a voter with its own data.
@@ -29,15 +35,17 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	case d.CA() == "" && !c.EtcdData: // only an unreachable host could tell whether there's a control plane
 		return new(finding(NotJoined, Warning, c.Name, "there's no controller on "+theHosts+" yet").
 			fix(d.command("Once all hosts are reachable", "ha-init")))
-	case c.LostData(d.Etcd.Members):
+	case c.LostData(d.Etcd) && c.EtcdData:
+		return new(d.removed(c))
+	case c.LostData(d.Etcd):
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").
 			fix(d.replace("To add it again", c)...))
-	case len(d.Etcd.Members) == 0 && c.EtcdData: // a join can't finish until etcd runs again
+	case c.EtcdData && !d.Etcd.HasQuorum(): // the member list may be outdated, and no join can finish
 		return nil
 	case found && member.Idle(), joining && (!voter || c.API != nil || !c.Listed):
 		return new(d.unfinishedJoin(c))
-	case voter, c.EtcdData && !d.Etcd.HasQuorum(): // without a quorum, the member list may be outdated
+	case voter:
 		return nil
 	case d.hasObject(c.Name) && !c.EtcdData:
 		return new(d.unfinishedRemoval(c.Name))
@@ -51,17 +59,8 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 
 func (d *diagnosis) removed(c Controller) Finding {
 	return finding(MemberRemoved, Problem, c.Name, "there's still data of a removed etcd member on "+theHosts).
+		detail("After a recovery or restore, it can have changes that the cluster lacks.").
 		fix(d.replace("To reset it and add it again", c)...)
-}
-
-// wasRemoved reports whether etcd has a quorum without a member, which is only in the lists of those that have none.
-func (d *diagnosis) wasRemoved(member etcd.Member) bool {
-	for _, view := range d.Etcd.Views {
-		if view.HasQuorum() && member.In(view.Members) {
-			return false
-		}
-	}
-	return d.Etcd.HasQuorum()
 }
 
 func (d *diagnosis) unfinishedJoin(c Controller) Finding {
@@ -119,7 +118,7 @@ func (d *diagnosis) checkMembers() {
 			d.explain(member.Argument())
 		}
 	}
-	if len(d.findings.Of(Problem)) == 0 && !d.checkSplit() {
+	if len(d.findings.Of(Problem)) == 0 {
 		for _, disagreement := range d.Etcd.Disagreements() {
 			d.findings.add(finding(EtcdDisagrees, Problem, "", "%s", disagreement).fix(checkPeerPort()))
 		}
@@ -127,10 +126,10 @@ func (d *diagnosis) checkMembers() {
 	d.checkObjects()
 }
 
-// checkSplit reports whether two controllers have a quorum in different etcd clusters. No command repairs that.
-func (d *diagnosis) checkSplit() bool {
+// checkSplit finds two controllers that have a quorum in different etcd clusters. No command repairs that.
+func (d *diagnosis) checkSplit() {
 	serving := slices.DeleteFunc(slices.Clone(d.Controllers), func(c Controller) bool {
-		return !d.Etcd.Views[c.MemberID].HasQuorum()
+		return !d.Etcd.Views[c.MemberID].HasQuorum() || d.otherCluster(c) != nil
 	})
 	for _, c := range serving {
 		if !etcd.SameHistory(d.Etcd.Views[serving[0].MemberID], d.Etcd.Views[c.MemberID]) {
@@ -138,10 +137,9 @@ func (d *diagnosis) checkSplit() bool {
 				serving[0].Name, c.Name)
 			d.findings.add(f.fix(byHand("Decide which data you want to keep. Power off the controllers that have the " +
 				"other data, and clean them before they join again.")))
-			return true
+			return
 		}
 	}
-	return false
 }
 
 func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
@@ -153,8 +151,6 @@ func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
 		return new(d.unstarted(member))
 	case !responds:
 		return d.unreachable(Controller{Host: Host{Name: member.Name, SSH: &Cause{Kind: Unreachable}}})
-	case d.wasRemoved(member): // it only stops once it reaches one of the others
-		return new(d.removed(c))
 	case (view.Status.Leader == 0 || view.ReadErr != nil) && connectable && !d.isCorrupt():
 		f := finding(EtcdIsolated, Problem, member.Name, "etcd can't reach its peers on "+theHosts+"%s", d.quorumLoss())
 		return new(f.fix(checkPeerPort()))

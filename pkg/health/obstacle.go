@@ -33,11 +33,21 @@ func Obstacles(s *Snapshot, command string) Findings {
 	if !s.Etcd.HasQuorum() && command != "ha-init" { // it starts k0s
 		ids = append(ids, NoControlPlane, K0sStopped, Interrupted)
 	}
-	if ids = append(ids, EtcdCorrupt); command != "ha-update" { // it raises the quota
+	if ids = append(ids, EtcdCorrupt, EtcdSplit); command != "ha-update" { // it raises the quota
 		ids = append(ids, EtcdFull)
 	}
 	return slices.DeleteFunc(controllerFindings(s).Of(Problem).With(ids...), func(f Finding) bool {
 		return firstCommand(f.Fix) == command || firstCommand(f.Otherwise) == command
+	})
+}
+
+// NeedsRepair reports whether a controller has a problem that ha-eject, ha-recover or ha-update can solve. These commands
+// need a load balancer that's set up, unless they restore a backup.
+func NeedsRepair(s *Snapshot) bool {
+	repairs := []string{"ha-eject", "ha-recover", "ha-update"}
+	findings := controllerFindings(s).Of(Problem)
+	return len(findings.With(RestoreUnfinished)) == 0 && slices.ContainsFunc(findings, func(f Finding) bool {
+		return slices.Contains(repairs, firstCommand(f.Fix)) || slices.Contains(repairs, firstCommand(f.Otherwise))
 	})
 }
 

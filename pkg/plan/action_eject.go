@@ -252,7 +252,10 @@ func (a RemoveBackups) Describe() Description {
 type KeepForgottenData struct{ Removal }
 
 // Describe implements Action.
-func (a KeepForgottenData) Describe() Description { return a.onHost("keep-data", "Keep its etcd data") }
+func (a KeepForgottenData) Describe() Description {
+	return a.onHost("keep-data", "Keep its etcd data", Consequence{DeletesData, "%s may have etcd data that the " +
+		"cluster lacks. That data won't be merged, but a copy stays on the disk.", a.hosts()})
+}
 
 func (a KeepForgottenData) effect(p prediction) { p.eachController(a.hosts(), dropData) }
 

@@ -259,7 +259,8 @@ type Configure int
 
 // Parts to configure.
 const (
-	BalancerFirewall Configure = iota
+	BalancerPackages Configure = iota
+	BalancerFirewall
 	SyncerHelper
 	ReservedServers // members receive traffic; the servers of other controllers are disabled
 	AllServers      // all controllers in the scope receive traffic
@@ -279,6 +280,7 @@ const (
 // Describe implements Action.
 func (part Configure) Describe() Description {
 	texts := [...][2]string{
+		BalancerPackages:       {"install-haproxy", "Install HAProxy"},
 		BalancerFirewall:       {"allow-haproxy", "Allow HAProxy in SELinux and firewalls"},
 		SyncerHelper:           {"install-syncer-helper", "Install the syncer helper"},
 		ReservedServers:        {"configure-load-balancer", "Configure the load balancer"},
@@ -298,4 +300,16 @@ func (part Configure) Describe() Description {
 	return Description{ID: texts[0], Title: texts[1]}
 }
 
-func (Configure) effect(prediction) {}
+func (part Configure) effect(p prediction) {
+	if part != ReservedServers {
+		return
+	}
+	endpoint := *p.Endpoint
+	endpoint.Balancers = slices.Clone(endpoint.Balancers)
+	for i, b := range endpoint.Balancers {
+		if isUnconfigured(b) {
+			endpoint.Balancers[i].Setup = &health.BalancerSetup{Block: &health.ManagedBlock{Name: p.Address.BalancerName}}
+		}
+	}
+	p.Endpoint = &endpoint
+}

@@ -67,7 +67,7 @@ func (e *ejection) leave() {
 
 	e.addIf(isMember && !r.SkipSnapshot, TakeSnapshot{Removal: r})
 	e.addIf(r.Reachable() && !r.Listed, SaveAddress{Removal: r})
-	e.addIf(r.needsMark(s), MarkForRemoval{r})
+	e.addIf(r.needsMark(s) && (isMember || !e.hasForgottenData()), MarkForRemoval{r})
 	e.add(WithdrawTraffic{Removal: r})
 	e.addIf(isMember, TransferLeadership{Removal: r})
 	e.drain(s, r, e.whyNoDrain())
@@ -92,18 +92,28 @@ func (e *ejection) leave() {
 func (e *ejection) cleanUp() {
 	r := e.r
 	wipes := r.Reachable() && !r.KeepData
-	// If a recovery or restore has removed the member, the host can have changes that the cluster lacks.
-	forgotten := r.Member.ID == 0 && r.EtcdMember == ""
 	e.requireIf(r.Listed, EntryCanBeRemoved)
 
 	e.addIf(r.Reachable(), RemoveBackups{Removal: r})
-	e.addIf(wipes && e.host.EtcdData && forgotten, KeepForgottenData{r})
+	e.addIf(wipes && e.hasForgottenData(), KeepForgottenData{r})
 	e.addIf(wipes, ResetTarget{r})
 	e.addIf(e.state.Endpoint.Unicast, UpdatePeers{on(e.remaining)})
 	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r})
 	e.addIf(r.Listed, RemoveFromFile{Removal: r})
 	e.add(DeleteTargetObjects{r, e.nodeDeletion(e.state, r)}, VerifyRemoval{Removal: r})
 	e.Last = true
+}
+
+// hasForgottenData reports whether the host has etcd data of another member than the one that this command removes, or
+// that an interrupted run has marked. If a recovery or restore has removed that member, its data can have changes that
+// the cluster lacks.
+func (e *ejection) hasForgottenData() bool {
+	id := e.r.Member.ID
+	object, _ := e.r.EtcdMemberIn(e.state.Objects.EtcdMembers)
+	if id == 0 && object.DrainedBy != "" && !health.OutOfService(object.DrainedBy) { // see needsMark
+		id = identityOfEtcdMember(object).member
+	}
+	return e.host.EtcdData && (id == 0 || cmp.Or(e.host.OwnID(), id) != id)
 }
 
 // replace returns the next of up to three stages. A healthy controller leaves after the new one has joined, so the

@@ -125,6 +125,14 @@ func ejectCases() map[string]ejectCase {
 			d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(1), draftMember(2), draftMember(5)} }, 1, 2, 5)
 			d.Objects.EtcdMembers = nil
 		}, want{"ignored(cp4)", "keep-data(cp3)", "reset(cp3)", "!remove-member"}},
+		"an interrupted recovery has left its objects": {3, "cp3", none, func(d draft) {
+			d.stop(3)
+			d.changeView(func(v *etcd.View) { v.Members = v.Members[:2] }, 1, 2)
+		}, want{"keep-data(cp3)\n  affects(cp3)", "reset(cp3)", "!announce-removal"}},
+		"it has the data of an abandoned recovery": {3, "cp3", none, func(d draft) {
+			d.stop(3)
+			d.cp(3).Stored.Status.ID = 0xd3
+		}, want{"remove-member", "keep-data(cp3)", "reset(cp3)"}},
 		"it may run any member": {3, "renamed", none, func(d draft) {
 			d.crash(3)
 			c := d.cp(3)

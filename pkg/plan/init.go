@@ -14,11 +14,34 @@ import (
 type Init struct{}
 
 func (Init) next(s *health.Snapshot) Stage {
-	if problems := obstacles(s, "ha-init"); len(problems) > 0 {
-		return refuse(problems...)
+	stage := refuse(obstacles(s, "ha-init")...)
+	if len(stage.Problems) == 0 {
+		stage = setUp(s, nil)
+		stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
 	}
-	stage := setUp(s, nil)
-	stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
+	if len(stage.Problems) > 0 && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&
+		slices.ContainsFunc(reachable(s), hasData) && health.NeedsRepair(s) {
+		return setUpBalancers(s)
+	}
+	return stage
+}
+
+func isUnconfigured(b health.LoadBalancer) bool { return b.Setup != nil && b.Setup.Block == nil }
+
+// setUpBalancers only configures HAProxy, for the controllers that work. The commands that repair the other controllers
+// need that, and the rest of Init needs those repairs.
+func setUpBalancers(s *health.Snapshot) Stage {
+	seed := chooseSeed(reachable(s))
+	failed := filter(except(s.Controllers, seed), func(c controller) bool { return c.Listed && !isReady(c, s.Etcd.Members) })
+	stage := Stage{
+		Scope:  Scope{Seed: HostOf(seed.Host), Ignored: on(failed, s.Workers...).Hosts, WithoutAPI: true},
+		Checks: []Check{BalancersCanBeSetUp},
+	}
+	stage.refuse(append(balancersOutOfService(s), balancerProblems(s)...)...)
+	stage.checkControllers(s, reachable(s))
+	stage.warn("setting up only the load balancer, because a controller needs a repair first")
+	stage.add(BalancerPackages, BalancerFirewall, ReservedServers, VirtualAddress)
+	stage.addIf(seed.Serving(), HealthCheckCertificate)
 	return stage
 }
 

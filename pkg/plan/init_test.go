@@ -43,6 +43,11 @@ func initCases() goalCases {
 			[]string{string(NoDataWasMovedAside)}},
 		"an interrupted restore": {3, 0, func(d draft) { d.runUntil(restoreGoal, "restore-backup") }, []string{"refuse", "--from-backup"}},
 
+		"a member's host has the data of an abandoned recovery": {3, 0, func(d draft) {
+			d.stop(3)
+			d.cp(3).Stored.Status.ID = 0xd3
+		}, []string{"refuse", "ha-eject", "!start-first"}},
+
 		"no quorum":                 {3, 0, func(d draft) { d.splitNetwork() }, []string{"refuse"}},
 		"an unreachable controller": {0, 2, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},
 		"nothing is reachable": {0, 1, func(d draft) {
@@ -101,3 +106,18 @@ func initCases() goalCases {
 }
 
 func TestInitPlan(t *testing.T) { initCases().run(t, Init{}) }
+
+// This plan doesn't reach the goal, so it isn't among initCases.
+func TestInitSetsUpHAProxyBeforeARepair(t *testing.T) {
+	withNewHAProxy := func(change func(draft)) func(draft) {
+		return func(d draft) { change(d); d.Endpoint.Balancers[0].Setup = &health.BalancerSetup{} }
+	}
+	goalCases{
+		"a dead controller": {3, 0, withNewHAProxy(func(d draft) { d.powerOff(3) }),
+			[]string{"ignored(cp3 w1)", "install-haproxy", "configure-load-balancer", "issue-certificate", "!stage 2"}},
+		"no quorum": {3, 0, withNewHAProxy(func(d draft) { d.powerOff(2, 3) }),
+			[]string{"configure-load-balancer", "!issue-certificate"}},
+		"no controller needs a repair": {3, 0, withNewHAProxy(func(d draft) { d.powerOffWorker(); d.Objects.Nodes = nil }),
+			[]string{"refuse: w1", "!install-haproxy"}},
+	}.run(t, Init{})
+}

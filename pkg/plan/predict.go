@@ -13,13 +13,20 @@ import (
 
 // prediction is a copy of a state, which the effects of actions change. It shares what's behind pointers with the
 // original, so effects replace such values instead of changing them.
-type prediction struct{ *health.Snapshot }
+type prediction struct {
+	*health.Snapshot
+	isolated map[uint64]bool // running members that have no leader, although enough voters run
+}
 
 func newPrediction(state *health.Snapshot) prediction {
 	s := *state
 	s.Controllers, s.Workers = slices.Clone(s.Controllers), slices.Clone(s.Workers)
 	s.Etcd = etcd.NewState(slices.Collect(maps.Values(s.Etcd.Views)))
-	return prediction{&s}
+	p := prediction{&s, map[uint64]bool{}}
+	for id, view := range s.Etcd.Views {
+		p.isolated[id] = view.Status.Leader == 0 && len(p.runningVoters(view)) >= etcd.Quorum(etcd.Voters(view.Members))
+	}
+	return p
 }
 
 // eachController calls a function for the controllers among the hosts.
@@ -72,6 +79,7 @@ func (p prediction) stop(c *controller) {
 		c.Stored = &view
 	}
 	delete(p.Etcd.Views, c.MemberID)
+	delete(p.isolated, c.MemberID)
 	c.MemberID, c.Running, c.AwaitsPeers = 0, false, false
 	c.API = &health.Cause{Kind: health.Failed, Text: "k0s is stopped"}
 	if c.Installed() {
@@ -87,7 +95,13 @@ func (p prediction) start(c *controller) {
 		if c.Stored == nil {
 			p.makeOnlyMember(c)
 		}
-		p.Etcd.Views[c.Stored.Status.ID] = *c.Stored
+		view := *c.Stored
+		for _, other := range p.Etcd.Views {
+			if other.HasQuorum() && etcd.SameHistory(view, other) { // the member catches up
+				view.Members = other.Members
+			}
+		}
+		p.Etcd.Views[view.Status.ID] = view
 		c.MemberID, c.Stored = c.Stored.Status.ID, nil
 	}
 	changeCheckpoint(c, func(checkpoint *k0s.Checkpoint) { checkpoint.Unchanged = false })
@@ -120,18 +134,23 @@ func (p prediction) setMembers(members []etcd.Member) {
 	p.elect()
 }
 
+// runningVoters returns the voters in a member's list whose etcd runs.
+func (p prediction) runningVoters(view etcd.View) []etcd.Member {
+	return filter(view.Members, func(m etcd.Member) bool {
+		_, responds := p.Etcd.Views[m.ID]
+		return !m.Learner && (responds || slices.ContainsFunc(p.Controllers, func(c controller) bool {
+			return c.Serves && c.Runs(m)
+		}))
+	})
+}
+
 // elect finds out which members have a quorum, and so which API servers work. It keeps the leader if it can.
 func (p prediction) elect() {
 	leader, views := p.Etcd.Leader(), p.Etcd.Views
 	for id, view := range views {
-		running := filter(view.Members, func(m etcd.Member) bool {
-			_, responds := views[m.ID]
-			return !m.Learner && (responds || slices.ContainsFunc(p.Controllers, func(c controller) bool {
-				return c.Serves && c.Runs(m)
-			}))
-		})
+		running := p.runningVoters(view)
 		view.Status.Leader, view.ReadErr = 0, nil
-		if len(running) >= etcd.Quorum(etcd.Voters(view.Members)) {
+		if len(running) >= etcd.Quorum(etcd.Voters(view.Members)) && !p.isolated[id] {
 			view.Status.Leader = running[0].ID
 			if (etcd.Member{ID: leader}).In(running) {
 				view.Status.Leader = leader

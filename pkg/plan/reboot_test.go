@@ -39,7 +39,7 @@ func (d draft) markAs(name, mark string) {
 	if err != nil {
 		panic(err)
 	}
-	prediction(d).markServer(server, mark)
+	prediction{Snapshot: d.Snapshot}.markServer(server, mark)
 }
 
 // interruptReboot leaves the progress of rebootGoal. The first host was told to reboot, and the others are done.

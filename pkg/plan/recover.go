@@ -82,9 +82,9 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	return stage
 }
 
-// isLost reports whether a controller hasn't responded at all.
+// isLost reports whether a controller hasn't responded at all, not even its API server.
 func isLost(c controller) bool {
-	return c.SSH != nil && c.SSH.Kind == health.Unreachable && !c.SSH.Connected
+	return c.SSH != nil && c.SSH.Kind == health.Unreachable && !c.SSH.Connected && !c.Serves
 }
 
 // checkLost returns an error for each controller that the recovery can't stop, although it isn't lost.

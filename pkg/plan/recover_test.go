@@ -174,6 +174,8 @@ func recoverCases() goalCases {
 
 		"a host refuses the login": {3, 0, failSSH(health.Cause{Kind: health.Failed, Text: "cp2: wrong key"}),
 			[]string{"refuse: cp2: wrong key"}},
+		"only a host's API server responds": {3, 0, func(d draft) { d.powerOff(2, 3); d.cp(2).Serves = true },
+			[]string{"refuse: cp2", "it isn't lost"}},
 		"a host has just stopped responding": {3, 0, failSSH(health.Cause{Kind: health.Unreachable, Text: "cp2", Connected: true}),
 			[]string{"refuse: cp2"}},
 		"a survivor isn't in the file": {5, 0, func(d draft) { twoOfFive(d); d.cp(2).Listed = false },

@@ -168,9 +168,10 @@ func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 	})
 	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has
 	// created an empty etcd cluster.
-	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || s.Etcd.Split()
+	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || s.Etcd.Split() ||
+		slices.ContainsFunc(withData, func(c controller) bool { return c.HasRemovedData(s.Etcd) && !c.Token })
 	// A host that was reset after it joined can't join again, and etcd may need it for the quorum.
-	wasReset := func(c controller) bool { return !c.Starts() && c.LostData(s.Etcd.Members) }
+	wasReset := func(c controller) bool { return !c.Starts() && c.LostData(s.Etcd) }
 	if i < 0 || split || slices.ContainsFunc(reachable(s), wasReset) || hasMoved(withData[i]) {
 		return controller{}, false
 	}
@@ -248,16 +249,22 @@ func (g Restore) checkUnlistedMembers(s *health.Snapshot) []error {
 	return problems
 }
 
-// presentMembers returns etcd's members. If none responds, the list comes from the most recent files of a stopped one.
+// presentMembers returns the members of all etcd clusters that the controllers belong to. If none responds, the list
+// comes from the most recent files of a stopped one.
 func presentMembers(s *health.Snapshot) []etcd.Member {
-	if len(s.Etcd.Members) > 0 {
-		return s.Etcd.Members
-	}
+	var views []etcd.View
 	var latest etcd.View
 	for _, c := range s.Controllers {
-		if c.Stored != nil && c.Stored.Status.Index >= latest.Status.Index {
+		switch views = append(views, s.Etcd.Views[c.MemberID]); {
+		case c.Stored == nil:
+		case c.HasRemovedData(s.Etcd):
+			views = append(views, *c.Stored)
+		case c.Stored.Status.Index >= latest.Status.Index:
 			latest = *c.Stored
 		}
 	}
-	return latest.Members
+	if len(s.Etcd.Members) == 0 {
+		return latest.Members
+	}
+	return etcd.MembersIn(views...)
 }

@@ -67,6 +67,11 @@ func restoreCases() goalCases {
 			[]string{"refuse", "--powered-off=cp3"}},
 		"that member is powered off": {4, 0, func(d draft) { d.powerOff(4); d.cp(4).Listed = false; d.stop(1, 2, 3) },
 			replaces("cp1 cp2 cp3")},
+		"a controller of the original, which has no quorum": {1, 2, func(d draft) {
+			c := d.cp(2)
+			c.CA, c.EtcdData = draftCA, true
+			c.Stored = &etcd.View{Status: etcd.Status{ID: 0xc2, Cluster: 2}, Members: []etcd.Member{draftMember(2), draftMember(9)}}
+		}, []string{"refuse", "--powered-off=cp9"}},
 		"that member responds": {4, 0, func(d draft) { d.cp(4).Listed = false }, []string{"refuse: the etcd member cp4"}},
 		"only old files list that member": {3, 0, func(d draft) {
 			d.changeView(func(v *etcd.View) { v.Status.Index, v.Members = 101, v.Members[:2] }, 1)

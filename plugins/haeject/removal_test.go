@@ -123,8 +123,10 @@ func TestLastMomentChecksRollBack(t *testing.T) {
 }
 
 func TestNoRollbackAfterTheMemberIsRemoved(t *testing.T) {
-	for name, change := range map[string]func(*world){"by this run": nothing, "by an interrupted run": twoMembers} {
-		w := newWorld(t, change)
+	interrupt := func(w *world) { w.start("cp3").mustExecute("announce-removal"); twoMembers(w) }
+	for name, change := range map[string]func(*world){"by this run": nothing, "by an interrupted run": interrupt} {
+		w := newWorld(t)
+		change(w)
 		r, h := w.start("cp3"), w.Hosts["10.10.2.2"]
 		h.Answer = func(string) (string, error) { return "", machinetest.ErrBroken }
 		err := r.execute("announce-removal", "stop-controller", "remove-member", "reset")

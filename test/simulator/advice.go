@@ -42,9 +42,7 @@ func (s *scenario) checkAdvice(c *cluster) (noVerdict string) {
 		}
 		visited = append(visited, before)
 		for _, fix := range fixesOf(findings) {
-			if missing := s.follow(c, fix, true); missing != "" {
-				return "the simulator doesn't have " + missing
-			}
+			s.follow(c, fix, true)
 			if s.settle(); s.describe() != before {
 				break
 			}
@@ -55,16 +53,10 @@ func (s *scenario) checkAdvice(c *cluster) (noVerdict string) {
 // openBug returns the known reason why the advice leads nowhere, or "". Delete a case when you fix its bug.
 func (s *scenario) openBug(c *cluster) string {
 	anyController := func(condition func(*host) bool) bool { return slices.ContainsFunc(c.file.controllers, condition) }
-	switch hasData := anyController((*host).hasVotersData); {
-	case hasData && !s.hasQuorum(c) && checkEach(c.file.balancers, checkConfigured) != nil:
-		return "ha-recover needs a configured HAProxy, and ha-init needs a quorum"
-	case !hasData && anyController(func(h *host) bool { return h.needsToken && h.running }):
-		return "nothing advises resetting a controller that was joining a cluster of which nothing is left"
+	switch {
 	case anyController(func(h *host) bool { return h.running && !slices.Equal(h.loaded.peers, h.config.peers) }) &&
 		len(s.holders(usersNetwork, c.file.address)) > 1:
 		return "no command restarts k0s if an interrupted one has already written the unicast peers"
-	case c.movedMidway:
-		return "an address has changed during an unfinished recovery or restore"
 	}
 	return s.otherOpenBug(c)
 }
@@ -93,8 +85,8 @@ func fixesOf(findings health.Findings) []fix {
 	return append(fixes, alternatives...)
 }
 
-// follow carries out the actions of a fix until one fails. It returns the name of a command that no area has, or "".
-func (s *scenario) follow(c *cluster, f fix, calm bool) (missing string) {
+// follow carries out the actions of a fix until one fails.
+func (s *scenario) follow(c *cluster, f fix, calm bool) {
 	s.tell("ha-status -f %s.yaml: %s (%s)", c.name, f.Message, f.ID)
 	defer s.indent()()
 	for _, a := range f.actions {
@@ -107,29 +99,26 @@ func (s *scenario) follow(c *cluster, f fix, calm bool) (missing string) {
 		case a.Command[1] == "delete" || a.Command[1] == "annotate" || a.Command[1] == "-n":
 			s.kubectl(c, a.Command[1:])
 		default:
-			if missing, err := s.tryCommand(c, withBackup(c, f.ID, a.Command), calm); err != nil {
-				return cmp.Or(missing, s.followError(c, err, calm))
+			if err := s.tryCommand(c, withBackup(c, f.ID, a.Command), calm); err != nil {
+				s.followError(c, a.Command, err, calm)
+				return
 			}
 		}
 	}
-	return ""
 }
 
 var errCannotRun = errors.New("the user can't run the command")
 
-// tryCommand runs a command line such as "kubectl ha-join -f prod.yaml". If no area has the command, it returns its name.
-func (s *scenario) tryCommand(c *cluster, command []string, calm bool) (missing string, err error) {
+// tryCommand runs a command line such as "kubectl ha-join -f prod.yaml".
+func (s *scenario) tryCommand(c *cluster, command []string, calm bool) error {
 	if command == nil {
-		return "", errCannotRun
+		return errCannotRun
 	}
 	line := command[1:]
 	if i := slices.Index(line, "-f"); i >= 0 {
 		line = line[:i]
 	}
-	if s.commandFor(line) == nil {
-		return line[0], errCannotRun
-	}
-	return "", s.commandWithFlags(c, line, calm)
+	return s.commandWithFlags(c, line, calm)
 }
 
 // What the user looks for in an error.
@@ -138,9 +127,16 @@ var (
 	powerOff      = regexp.MustCompile(`(?i)power (it )?off`)
 )
 
-// followError does what the error of an advised command says. It returns the name of a command that no area has, or "".
-func (s *scenario) followError(c *cluster, err error, calm bool) (missing string) {
+// followError does what the error of an advised command says.
+func (s *scenario) followError(c *cluster, failed []string, err error, calm bool) {
 	defer s.elect()
+	if line := firstLine(err.Error()); strings.Contains(line, "use a cluster file with only this host") {
+		all := c.file.controllers
+		c.file.controllers = []*host{s.find(s.namesIn(line)[0])}
+		s.tell("For one command, the user has this %s.", c)
+		_ = s.tryCommand(c, withBackup(c, "", failed), true) // the next diagnosis shows whether it has helped
+		c.file.controllers = all
+	}
 	for _, h := range filter(s.hosts, func(h *host) bool { return h.owner == c && !h.lost }) {
 		if h.off && strings.Contains(err.Error(), noResponse(h)) {
 			s.tell("The user powers on %s.", h)
@@ -170,11 +166,10 @@ func (s *scenario) followError(c *cluster, err error, calm bool) (missing string
 				s.reset(h)
 			}
 		case command[1] != "ha-status":
-			missing, _ = s.tryCommand(c, command, calm) // the next diagnosis shows whether it has helped
+			_ = s.tryCommand(c, command, calm) // the next diagnosis shows whether it has helped
 		}
 		break
 	}
-	return missing
 }
 
 // hasBackupFor reports whether the latest backup is of the cluster that a host belongs to. The user then prefers a

@@ -177,9 +177,12 @@ func (r *run) executeEject(action plan.Action) error {
 	case plan.RemoveBackups:
 		return r.visit(a)
 	case plan.KeepForgottenData:
-		r.action = plan.ResetTarget(a) // the move is the first part of the reset, which has the consequence
-		r.checkSeen(r.action)
-		return r.change(h, "move the data aside", h.moveDataAside)
+		return r.change(h, "move the data aside", func() {
+			if h.data != nil && r.seed.data != nil && h.data.history != r.seed.data.history {
+				r.cluster.owed &^= h.data.writes &^ r.seed.data.writes // the user has agreed to continue without them
+			}
+			h.moveDataAside()
+		})
 	case plan.ResetTarget:
 		return r.reset(h)
 	case plan.RemoveFromBalancer:

@@ -30,29 +30,17 @@ func (r *run) recognizeOpenBug(h host) {
 func (r *run) openBugBehind(v violation, h *host) string {
 	_, updatesPeers := r.action.(plan.UpdatePeers)
 	_, beginsMove := r.action.(plan.BeginMove)
-	_, starts := r.action.(plan.StartControllers)
 	putBack, _ := r.action.(plan.PutBack)
 	_, removesEntry := r.action.(plan.RemoveFromFile)
-	_, keepsForgotten := plan.Find[plan.KeepForgottenData](plan.Plan{r.stage})
 	switch ejects := r.line[0] == "ha-eject"; {
 	case ejects && v.rule == sparesHosts && updatesPeers && h.outOfService:
 		return "ha-eject updates the unicast peers on a controller that's out of service"
-	case ejects && v.rule == keepsData && keepsForgotten && h.data != nil && h.data.history != r.seed.data.history:
-		return "if two control planes have run after a recovery, ha-eject moves newer writes of the other one aside"
 	case ejects && v.rule == converges && removesEntry:
 		return "a second ha-eject fails for a worker that had no Node"
 	case v.rule == converges && slices.Contains(r.line, "--start-maintenance") && !r.hasQuorum(r.cluster):
 		return "a second --start-maintenance fails if the first one has stopped the API, as announced"
-	case v.rule == predicts && r.line[0] == "ha-update" && slices.ContainsFunc(r.file.controllers, isIsolated):
-		return "the effect of starting a controller predicts that an isolated member gets a leader, too"
-	case v.rule == predicts && slices.Contains(r.line, "--end-maintenance") && strings.HasPrefix(v.how, "etcd:"):
-		return "the effect of starting a controller predicts its outdated member list"
-	case v.rule == predicts && r.line[0] == "ha-recover" && strings.Contains(v.how, "Command:ha-update"):
-		return "the effects of ha-recover don't predict what an interrupted update has left"
 	case v.rule == sparesHosts && h.outOfService && beginsMove:
 		return "ha-update moves a controller that's out of service, and --end-maintenance asks for that"
-	case v.rule == keepsQuorum && starts && h.data != nil && r.seed.data != nil && h.data.history != r.seed.data.history:
-		return "ha-init starts a controller with the data of an abandoned recovery"
 	case ejects && v.rule == predicts && r.file.kind == unicast && slices.ContainsFunc(r.controllers, hasToken):
 		return "ha-eject starts k0s on a host whose join was interrupted, to update its unicast peers"
 	case ejects && v.rule == sparesHosts && h.outOfService && h.name == r.seed.name:
@@ -65,31 +53,15 @@ func (r *run) openBugBehind(v violation, h *host) string {
 
 func hasToken(h *host) bool { return h.token != nil }
 
-func isIsolated(h *host) bool { return h.firewalled && h.etcdRuns }
-
 // otherOpenBug is like openBug.
 func (s *scenario) otherOpenBug(c *cluster) string {
 	api := first(c.file.controllers, (*host).serves)
 	switch {
-	case api == nil && s.hasQuorum(c):
-		return "ha-status reports a lost quorum, although members that aren't in the file have one"
-	case api == nil && slices.ContainsFunc(c.file.controllers, func(h *host) bool {
-		return h.token != nil && !h.running && !h.off && h.hasVotersData()
-	}):
-		return "nothing says to start k0s on a voter that the quorum needs, but that still has its token"
-	case api == nil && !c.file.kind.isInternal() && !slices.ContainsFunc(c.file.controllers, func(h *host) bool {
-		return h.config.external == c.file.address
-	}):
-		return "ha-recover refuses if the file has a load balancer that ha-init hasn't set up yet"
 	case api == nil:
 	case slices.ContainsFunc(api.data.etcdMembers, func(o object) bool {
 		return health.OutOfService(o.mark) && o.host.data == nil
 	}):
 		return "ha-status only advises --end-maintenance for a controller that has lost its data while out of service"
-	case checkEach(c.file.balancers, checkConfigured) != nil && slices.ContainsFunc(c.file.controllers, func(h *host) bool {
-		return !h.serves() && (api.data.memberAt(h.address).id != 0 || h.data != nil)
-	}):
-		return "ha-eject and ha-update need a configured HAProxy, and ha-init needs their repair of a controller"
 	case slices.ContainsFunc(api.data.etcdMembers, func(o object) bool { return health.OutOfService(o.mark) }) &&
 		slices.ContainsFunc(c.file.controllers, func(h *host) bool {
 			return h.data != nil && api.data.member(h.data.id).id == 0
@@ -97,10 +69,6 @@ func (s *scenario) otherOpenBug(c *cluster) string {
 		return "ha-eject of a removed member refuses during maintenance, and --end-maintenance asks for ha-eject first"
 	case api.data.lease != nil && api.data.lease.line[0] == "ha-eject" && s.isUnknownWorker(api, api.data.lease.line[1]):
 		return "a second ha-eject fails for a worker that has no Node, and leaves the Lease"
-	case slices.ContainsFunc(c.file.controllers, func(h *host) bool {
-		return h.serves() && h.startedByHand && h.data.cluster != api.data.cluster
-	}):
-		return "ha-status doesn't report the separate control planes after k0s was started by hand during a restore"
 	case api.data.maintenance.Reboot.Unfinished(s.now) && slices.ContainsFunc(s.hosts, func(h *host) bool {
 		return slices.Contains(strings.Fields(api.data.maintenance.Reboot.Request), h.name) &&
 			!slices.Contains(c.file.hosts(), h)
@@ -115,19 +83,8 @@ func (s *scenario) otherOpenBug(c *cluster) string {
 		return h != nil && (h.data == nil || h.lost || h.data.history != api.data.history)
 	}):
 		return "ha-eject refuses to drain HAProxy's only server, although that controller no longer works as a member"
-	case slices.ContainsFunc(api.data.nodes, func(o object) bool { return o.mark != "" && o.host.owner != c }):
-		return "after a restore with the original's workers in the file, no command removes the marked Node of one"
-	case c.file.kind.isK0s() && api.data.checkpoint != nil && slices.ContainsFunc(s.holders(usersNetwork, c.file.address),
-		func(h *host) bool { return h.data != nil && h.data.history != api.data.history }):
-		return "nothing says to stop a removed member that keeps the virtual address during a recovery"
 	case len(api.data.syncer) > 0 && !c.file.canRunSyncer():
 		return "no command removes the syncer after ha-eject has removed the last host that can run it"
-	case slices.ContainsFunc(c.file.workers, func(h *host) bool {
-		other := s.at(h.server)
-		return other != nil && other.ready && other.data.history != api.data.history &&
-			!slices.Contains(c.file.controllers, other)
-	}):
-		return "nothing says to stop a controller from before a restore that isn't in the file, but still has workers"
 	case slices.ContainsFunc(s.hosts, func(h *host) bool {
 		wasRemoved := h.data != nil && h.data.cluster == api.data.cluster && api.data.member(h.data.id).id == 0
 		return h.owner == c && h.running && wasRemoved && !slices.Contains(c.file.controllers, h)

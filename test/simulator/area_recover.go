@@ -137,7 +137,9 @@ func (r *run) moveDataAside(hosts []*host, checkpoints plan.Checkpoints) error {
 				return err
 			}
 		}
-		return r.change(h, "move the data aside", h.moveDataAside)
+		return inOrder(
+			func() error { return r.change(h, "move the data aside", h.moveDataAside) },
+			func() error { return r.change(h, "delete the saved settings", func() { h.previous = nil }) })
 	})
 }
 

@@ -86,6 +86,8 @@ func (r *run) executeSetUp(action plan.Action) error {
 
 func (r *run) configure(part plan.Configure) error {
 	switch part {
+	case plan.BalancerPackages:
+		return r.installHAProxy()
 	case plan.ReservedServers:
 		return r.setServers(r.servers(r.isMember))
 	case plan.AllServers:

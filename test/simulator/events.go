@@ -217,9 +217,6 @@ func (s *scenario) changeAddress(c *cluster) {
 		h.powerOff()
 		s.elect()
 		h.address = s.newAddress()
-		c.movedMidway = c.movedMidway || slices.ContainsFunc(c.file.controllers, func(h *host) bool {
-			return h.data != nil && h.data.checkpoint != nil
-		})
 		s.tell("%s boots with the new address %s.", h, h.address)
 		h.powerOn()
 	}
@@ -298,7 +295,7 @@ func (s *scenario) editFile(c *cluster) {
 }
 
 func (s *scenario) randomCommand(c *cluster) {
-	line := pick(s, s.areas).random(s, c)
+	line := pick(s, filter(s.areas, func(a area) bool { return a.random != nil })).random(s, c)
 	if c != s.clusters[0] && c.restoring == nil {
 		line = restoreCommand(c.backups[0])
 	}

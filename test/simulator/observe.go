@@ -320,6 +320,9 @@ func (r *run) observeBalancer(lb *host) health.LoadBalancer {
 	if b.SSH != nil {
 		return b
 	}
+	if !lb.proxy.configured {
+		b.Setup = &health.BalancerSetup{}
+	}
 	if b.Service, b.Running = "absent", lb.proxy.running; lb.proxy.installed {
 		b.Service = serviceState(b.Running)
 	}

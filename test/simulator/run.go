@@ -22,12 +22,14 @@ type area struct {
 	// execute and check return errOtherArea for what they don't know.
 	execute func(*run, plan.Action) error
 	check   func(*run, plan.Check) error
-	// random returns a command line that a user might try in any situation.
+	// random returns a command line that a user might try in any situation. It can be nil.
 	random func(*scenario, *cluster) []string
 }
 
 func areas() []area {
-	return []area{setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), updateArea()}
+	return []area{
+		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), updateArea(), etcdArea(),
+	}
 }
 
 var (
@@ -79,7 +81,7 @@ func (s *scenario) newRun(c *cluster, line ...string) *run {
 	return &run{scenario: s, line: line, cluster: c, file: c.file, fileText: c.String(), connections: map[*host]int{}}
 }
 
-// commandFor returns the function that reads the command line of one of our commands, or nil if no area has it.
+// commandFor returns the function that reads the command line of one of our commands.
 func (s *scenario) commandFor(line []string) func(*run, []string) plan.Goal {
 	name := line[0]
 	for _, flag := range []string{"--from-backup", "--start-maintenance", "--end-maintenance", "--reboot"} {
@@ -92,7 +94,7 @@ func (s *scenario) commandFor(line []string) func(*run, []string) plan.Goal {
 			return parse
 		}
 	}
-	return nil
+	panic("the simulator has no model of the command " + name)
 }
 
 // command runs a command line such as "ha-join 10.0.0.3". Unless calm is set, anything can happen meanwhile.

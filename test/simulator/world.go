@@ -21,9 +21,8 @@ type cluster struct {
 	file    file
 	backups []*backup
 	// owed is the newest acknowledged data, without what the user has agreed to lose or has destroyed.
-	owed        writes
-	ca          string // of that data
-	movedMidway bool   // a controller has got a new address while one had a checkpoint
+	owed writes
+	ca   string // of that data
 
 	// The user remembers these.
 	restoring   *backup

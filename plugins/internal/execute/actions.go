@@ -228,6 +228,8 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	op := e.op
 	cp, lb := op.ControlPlane, op.LoadBalancer
 	switch part {
+	case plan.BalancerPackages:
+		return loadbalancer.Install(lb)
 	case plan.BalancerFirewall:
 		return loadbalancer.AllowHAProxy("", lb)
 	case plan.SyncerHelper:

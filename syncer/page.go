@@ -177,7 +177,7 @@ func (p *page) view() pageView {
 	}
 	if address.IsValid() {
 		virtual := health.VirtualAddress{Address: address.String(), Holders: holders, Unreachable: unreachable}
-		v.Health = append(v.Health, virtual.Row())
+		v.Health = append(v.Health, virtual.Row(health.Selection{}))
 	}
 	var members []kube.EtcdMember
 	for _, c := range controllers {

@@ -26,14 +26,14 @@ type VirtualAddress struct {
 }
 
 // Row returns the health of the address.
-func (v VirtualAddress) Row() Row {
+func (v *VirtualAddress) Row(selection Selection) Row {
 	row := Row{ID: "virtual-address", Title: "Virtual address", Summary: v.Address}
-	noun, vrrp := "load balancer", ""
+	noun := "load balancer"
 	assign := byHand("On each load balancer, check both services: systemctl status haproxy keepalived")
 	switch v.By {
 	case BalancersKeepalived:
 	case K0sKeepalived:
-		noun, vrrp = "controller", " If k0s uses unicast, the k0s.yaml of each of them has to list all others."
+		noun = "controller"
 		assign = byHand("On each controller, check the log: %s | grep component=keepalived",
 			k0s.LogCommand(v.InitSystem, k0s.ControllerService))
 	case UsersKeepalived:
@@ -45,14 +45,27 @@ func (v VirtualAddress) Row() Row {
 	case len(v.Holders) > 1:
 		for _, name := range v.Holders {
 			f := finding(AddressDuplicate, Problem, name, theHosts+" have the virtual address %s at the same time", v.Address)
-			row.add(f.fix(byHand("Allow VRRP (IP protocol 112) between them.%s", vrrp)))
+			if v.By == K0sKeepalived {
+				f = f.otherwise(run("If k0s uses unicast, each controller has to know all others. To update them",
+					selection.Command("ha-init")...))
+			}
+			row.add(f.fix(byHand("Allow VRRP (IP protocol 112) between them.")))
 		}
 	case len(v.Unreachable) > 0:
 		row.add(finding(NotChecked, Unknown, "", "the virtual address %s may be on %s", v.Address,
 			strings.Join(v.Unreachable, " or ")))
 	default:
 		row.add(finding(AddressUnassigned, Problem, "", "no %s has the virtual address %s, so clients can't reach the API",
-			noun, v.Address).fix(assign))
+			noun, v.Address).fix(assign).otherwise(v.resetRemoved()...))
 	}
 	return row
+}
+
+// resetRemoved returns the fix for a holder that the state doesn't have. k0s keeps running keepalived without its etcd.
+func (v *VirtualAddress) resetRemoved() []Action {
+	if v == nil || v.By != K0sKeepalived {
+		return nil
+	}
+	return []Action{byHand("A controller that was removed while it was unreachable can still have the address. If one " +
+		"has come back, stop and reset k0s there.")}
 }

@@ -70,6 +70,12 @@ func adviceCases() []adviceCase {
 		{situation{"a restored copy has the Node of a real worker", NodeNotReady, func(s healthy) {
 			s.Objects.Nodes = append(s.Objects.Nodes, kube.Node{Name: "w1"})
 		}}, manual, "delete"},
+		{situation{"a removed controller has the virtual address", AddressUnassigned, func(s healthy) {
+			s.Endpoint.VirtualAddress = &VirtualAddress{By: K0sKeepalived}
+		}}, manual, manual},
+		{situation{"a controller lacks a unicast peer", AddressDuplicate, func(s healthy) {
+			s.Endpoint.VirtualAddress = &VirtualAddress{By: K0sKeepalived, Holders: []string{"cp1", "cp2"}}
+		}}, manual, "ha-init"},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "ha-join", ""},
@@ -94,7 +100,7 @@ func adviceCases() []adviceCase {
 		}}, "ha-eject", ""},
 		{situation{"the restored controller isn't in the file", MemberUnlisted, func(s healthy) {
 			s.Controllers[0].Checkpoint, s.Controllers[0].Listed = &k0s.Checkpoint{Backup: []byte{1}}, false
-		}}, "ha-join", ""},
+		}}, "ha-join", manual},
 		{situation{"the restored controller waits for one that was reset", Interrupted, func(s healthy) {
 			s.wipe(1)
 			s.wipe(2)

@@ -59,7 +59,7 @@ func (d *diagnosis) endpointRows() []Row {
 		rows = append(rows, d.balancerRow())
 	}
 	if e.VirtualAddress != nil {
-		rows = append(rows, e.VirtualAddress.Row())
+		rows = append(rows, e.VirtualAddress.Row(d.Selection))
 	}
 	if len(rows) == 0 || len(d.findings.With(NoControlPlane)) > 0 {
 		return withoutFindings(rows)
@@ -72,7 +72,8 @@ func (d *diagnosis) endpointRows() []Row {
 	if e.Reach != nil && !explained && !expired {
 		rows[0].add(finding(APIUnreachable, Problem, "", "this machine can't reach the API at %s", e.URL).
 			detail(e.Reach.Text).
-			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")))
+			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")).
+			otherwise(e.VirtualAddress.resetRemoved()...))
 	}
 	return rows
 }

@@ -101,6 +101,12 @@ func BalancersInMaintenance(s *Snapshot, addresses []string) Findings {
 	return findings
 }
 
+// ControllerOutOfService reports whether ha-update has taken the controller out of service.
+func (s *Snapshot) ControllerOutOfService(c Controller) bool {
+	mark, _ := s.MemberMark(c)
+	return OutOfService(mark)
+}
+
 // WorkerOutOfService reports whether ha-update has taken the worker out of service.
 func (s *Snapshot) WorkerOutOfService(w Worker) bool {
 	n, _ := s.NodeOf(w.Host)

@@ -156,7 +156,8 @@ func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
 		return new(f.fix(checkPeerPort()))
 	case !c.Listed && !member.Idle() && d.Selection.File != "":
 		return new(finding(MemberUnlisted, Problem, member.Name, "%s (%s) is a controller, but isn't in %s", member.Name,
-			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "ha-join", member.PeerHost())))
+			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "ha-join", member.PeerHost())).
+			otherwise(byHand("If that fails, add its entry yourself.")))
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ type Controller struct {
 
 	Running        bool     `json:",omitempty"` // `k0s status` responds; only observed for plans, because it's slow
 	RunningVersion string   `json:",omitempty"` // from `k0s status`; the binary may have been replaced since k0s started
-	StalePeers     bool     `json:",omitempty"` // its k0s.yaml doesn't list the other controllers as unicast peers
+	StalePeers     bool     `json:",omitempty"` // its k0s.yaml or its running k0s has outdated unicast peers
 	API            *Cause   `json:",omitempty"` // why its API server isn't ready
 	Konnectivity   *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
 	Components     []string // that it should run, besides etcd and the API server

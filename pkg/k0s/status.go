@@ -27,8 +27,27 @@ type Status struct {
 			API struct {
 				ExternalAddress string `json:"externalAddress"`
 			} `json:"api"`
+			Network struct {
+				ControlPlaneLoadBalancing struct {
+					Enabled    bool
+					Keepalived struct{ VRRPInstances []vrrpInstance }
+				}
+			}
 		} `json:"spec"`
 	}
+}
+
+type vrrpInstance struct {
+	UnicastSourceIP string
+	UnicastPeers    []string
+}
+
+// LacksPeer reports whether the process has started with unicast, but sends no VRRP packets to this address.
+func (s *Status) LacksPeer(address string) bool {
+	cplb := s.ClusterConfig.Spec.Network.ControlPlaneLoadBalancing
+	return slices.ContainsFunc(cplb.Keepalived.VRRPInstances, func(i vrrpInstance) bool {
+		return i.UnicastSourceIP != "" && (!cplb.Enabled || !slices.Contains(i.UnicastPeers, address))
+	})
 }
 
 // ExternalAddress returns the spec.api.externalAddress with which the process started.

@@ -17,7 +17,7 @@ type Removal struct {
 	EjectOptions
 	Host      Host          // zero if it's unreachable
 	Removed   bool          // etcd no longer has the controller's member, so there's no rollback
-	MayBeDown []etcd.Member // other members that are down, which AllowUnhealthy tolerates
+	MayBeDown []etcd.Member // other members that are down; only with AllowUnhealthy or Removed
 }
 
 // RemovalAction is an action in this file.
@@ -296,6 +296,18 @@ type RemoveFromConfigMap struct {
 
 // Describe implements Action.
 func (RemoveFromConfigMap) Describe() Description { return ConfigMap.Describe() }
+
+// RecordRemoval saves the argument in the ConfigMap kubectl-ha. Once nothing else is left of the host, that tells a rerun
+// from a misspelled name.
+type RecordRemoval struct {
+	Removal
+	noEffect
+}
+
+// Describe implements Action.
+func (RecordRemoval) Describe() Description {
+	return Description{ID: "record-removal", Title: "Record the removal"}
+}
 
 // RemoveFromFile removes the host's entry from the cluster file. The host stays in the state until the command ends.
 type RemoveFromFile struct {

@@ -39,7 +39,9 @@ type PutBack struct{ Server Server }
 
 // Describe implements Action.
 func (a PutBack) Describe() Description {
-	return On{[]Host{a.Server.Host}}.describe("put-back", "Put the host back in service")
+	o := On{[]Host{a.Server.Host}}
+	restarted := filter(o.Hosts, func(Host) bool { return a.Server.Repoint && a.Server.observed.Starts() })
+	return o.describe("put-back", "Put the host back in service", RepointWorkers{On{restarted}}.Describe().Consequences...)
 }
 
 func (a PutBack) effect(p prediction) {
@@ -51,6 +53,14 @@ func (a PutBack) effect(p prediction) {
 		w.Service, w.Bypasses = "active", w.Bypasses && !a.Server.Repoint
 	})
 }
+
+// Unmark ends the maintenance of a server without starting anything there. It only changes objects in the API.
+type Unmark struct{ Server Server }
+
+// Describe implements Action.
+func (Unmark) Describe() Description { return Description{ID: "unmark", Title: "End the maintenance"} }
+
+func (a Unmark) effect(p prediction) { p.markServer(a.Server, "") }
 
 // RebootHosts takes the servers with one role out of service, reboots them, and puts them back. It connects to all
 // hosts again after each batch, because one of the servers may be the bastion. See NextBatch.

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
@@ -68,6 +69,7 @@ func (e *ejection) leave() {
 	e.addIf(isMember && !r.SkipSnapshot, TakeSnapshot{Removal: r})
 	e.addIf(r.Reachable() && !r.Listed, SaveAddress{Removal: r})
 	e.addIf(r.needsMark(s) && (isMember || !e.hasForgottenData()), MarkForRemoval{r})
+	e.addIf(!e.targetWorks() && r.isOnlyServer(s), RemoveFromBalancer{Removal: r}) // that adds the others first
 	e.add(WithdrawTraffic{Removal: r})
 	e.addIf(isMember, TransferLeadership{Removal: r})
 	e.drain(s, r, e.whyNoDrain())
@@ -225,6 +227,7 @@ func (g Eject) removeWorker(s *health.Snapshot) Stage {
 	stage.drain(s, r, whyNoDrain)
 	stage.addIf(w.Installed(), StopTargetWorker{r})
 	stage.addIf(r.Reachable() && !r.KeepData, ResetTarget{r})
+	stage.add(RecordRemoval{Removal: r})
 	stage.addIf(r.Listed, RemoveFromFile{Removal: r})
 	stage.addIf(hasNode, DeleteTargetNode{r, stage.nodeDeletion(s, r)})
 	return stage
@@ -271,6 +274,19 @@ func (t Target) needsMark(s *health.Snapshot) bool {
 	object, found := t.EtcdMemberIn(s.Objects.EtcdMembers)
 	mark := cmp.Or(object.DrainedBy, health.EjectMark)
 	return found && (mark == health.EjectMark || health.OutOfService(mark))
+}
+
+// isOnlyServer reports whether an HAProxy has no other enabled server than the controller's, which then can't be drained.
+// An abandoned recovery leaves HAProxy like that.
+func (t Target) isOnlyServer(s *health.Snapshot) bool {
+	return slices.ContainsFunc(s.Endpoint.Balancers, func(b health.LoadBalancer) bool {
+		enabled := filter(b.Servers, func(server haproxy.ServerState) bool {
+			return server.Admin == haproxy.Ready && slices.Contains(b.Backends, server.Backend)
+		})
+		return len(enabled) > 0 && !slices.ContainsFunc(enabled, func(server haproxy.ServerState) bool {
+			return !slices.Contains(t.Addresses, server.Address)
+		})
+	})
 }
 
 // stopsFirst reports whether k0s stops before its member is removed from etcd. That's better for clients, because the

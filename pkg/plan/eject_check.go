@@ -44,7 +44,7 @@ func EjectObstacles(s *health.Snapshot) []error {
 
 // workingVoters returns the controllers in the cluster file on which k0s runs, and whose members are healthy voters.
 func workingVoters(s *health.Snapshot) []controller {
-	return filter(reachable(s), func(c controller) bool {
+	return filter(inServiceFirst(s), func(c controller) bool {
 		member, found := etcd.ByAddress(s.Etcd.Members, c.Address)
 		return found && !member.Idle() && s.Etcd.Healthy(member) && c.Running
 	})
@@ -72,7 +72,7 @@ func (g Eject) examine(s *health.Snapshot) (*ejection, []error) {
 	}
 	members := s.Etcd.Views[seed.MemberID].Members // the target's own list is outdated after its removal
 	r.Removed = !r.Member.In(members)
-	if r.AllowUnhealthy && r.Replacement == "" {
+	if (r.AllowUnhealthy || r.Removed) && r.Replacement == "" {
 		r.MayBeDown = etcd.Down(s.Etcd, r.Member.ID)
 	}
 	e.Removal, e.Scope.Seed = r, HostOf(seed.Host)
@@ -124,18 +124,19 @@ func hasRemovedMember(s *health.Snapshot, c controller) bool {
 }
 
 // chooseRemaining decides which of the other controllers take part, and refuses if they don't work. CheckEtcd reports
-// the members that are unhealthy or unreachable.
+// the members that are unhealthy or unreachable. Maintenance never prevents removing a controller that doesn't work.
 func (e *ejection) chooseRemaining() {
 	r, s, members := e.r, e.state, e.Scope.Members
 	for _, c := range filter(s.Controllers, func(c controller) bool { return c.Listed && c.ID != r.HostID }) {
 		isMember := slices.ContainsFunc(members, c.Runs)
+		isDown := slices.ContainsFunc(r.MayBeDown, c.Runs)
 		switch {
-		case r.Replacement == "" && hasRemovedMember(s, c), // it's the next one to remove, and not in the way
+		case c.SSH == nil && c.ID != r.Replacement && (!isMember || isDown || s.ControllerOutOfService(c)),
 			r.Replacement != "" && c.ID != r.Replacement && !isMember && c.Address.IsValid(): // as in a join
 			e.Scope.Ignored = append(e.Scope.Ignored, HostOf(c.Host))
 		case c.SSH == nil:
 			e.remaining = append(e.remaining, c)
-		case slices.ContainsFunc(r.MayBeDown, c.Runs): // HAProxy keeps its servers
+		case isDown: // HAProxy keeps its servers
 			e.Scope.Tolerated = append(e.Scope.Tolerated, HostOf(c.Host))
 		case !isMember:
 			e.refuse(c.SSH.Err())
@@ -143,7 +144,7 @@ func (e *ejection) chooseRemaining() {
 	}
 	working := filter(members, func(m etcd.Member) bool { return !m.Idle() && s.Etcd.Healthy(m) })
 	inMaintenance := slices.DeleteFunc(health.InMaintenance(s), func(f health.Finding) bool {
-		return r.AllowUnhealthy || slices.Contains(f.Hosts, r.Member.Argument())
+		return r.Replacement == "" && !e.targetWorks() || slices.Contains(f.Hosts, r.Member.Argument())
 	})
 	e.refuse(slices.Concat(health.Misplaced(e.remaining, members, s.Selection), health.NotServing(s, working...),
 		inMaintenance.Errors())...)
@@ -152,13 +153,18 @@ func (e *ejection) chooseRemaining() {
 // checkWorkloads refuses if k0s's next leader could delete workloads. That never prevents removing a controller that
 // doesn't work.
 func (e *ejection) checkWorkloads() {
-	s := e.state
-	member, isMember := s.Etcd.Member(e.r.Member.ID)
-	if c, _ := s.ControllerOf(member); isMember && s.Etcd.Healthy(member) && c.Serving() {
-		e.refuse(health.Removal(s).Errors()...)
+	if e.targetWorks() {
+		e.refuse(health.Removal(e.state).Errors()...)
 	} else {
-		e.warnOfWorkloads(s)
+		e.warnOfWorkloads(e.state)
 	}
+}
+
+// targetWorks reports whether the controller is a healthy member that serves clients.
+func (e *ejection) targetWorks() bool {
+	member, isMember := e.state.Etcd.Member(e.r.Member.ID)
+	c, _ := e.state.ControllerOf(member)
+	return isMember && e.state.Etcd.Healthy(member) && c.Serving()
 }
 
 // CheckEtcd returns the reasons why it isn't safe to remove the member. The executor calls it again right before each

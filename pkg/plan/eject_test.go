@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -80,15 +81,27 @@ func ejectCases() map[string]ejectCase {
 		"one of two leaves etcd first": {2, "cp2", single, nil, want{
 			"drain-node", "end-connections(cp2)", "remove-member", "stop-controller(cp2)", "disable-controller",
 		}},
-		"one of two needs a flag":            {2, "cp2", none, nil, want{"refuse", "--allow-single"}},
-		"stopped one of two":                 {2, "cp2", single, stopped(2), want{"refuse", "!remove-member"}},
-		"the last controller":                {1, "cp1", single, nil, want{"refuse", "last voting member", "!remove-member"}},
-		"the seed is another one":            {3, "cp1", none, nil, want{"seed(cp2)"}},
-		"stopped":                            {3, "cp3", none, stopped(3), want{"warn", "reset(cp3)", "!drain-node", "!await-quiet"}},
-		"another one is dead":                {3, "cp3", none, off(2), want{"refuse", "cp2", "lose its quorum"}},
-		"another one is stopped":             {3, "cp3", unhealthy, stopped(2), want{"refuse", "cp2", "lose its quorum"}},
-		"another one is a learner":           {3, "cp3", none, func(d draft) { d.addLearner(4) }, want{"refuse", "learner"}},
-		"another one is out of service":      {3, "cp3", none, inMaintenance, want{"refuse", "cp2 is out of service"}},
+		"one of two needs a flag":       {2, "cp2", none, nil, want{"refuse", "--allow-single"}},
+		"stopped one of two":            {2, "cp2", single, stopped(2), want{"refuse", "!remove-member"}},
+		"the last controller":           {1, "cp1", single, nil, want{"refuse", "last voting member", "!remove-member"}},
+		"the seed is another one":       {3, "cp1", none, nil, want{"seed(cp2)"}},
+		"stopped":                       {3, "cp3", none, stopped(3), want{"warn", "reset(cp3)", "!drain-node", "!await-quiet"}},
+		"another one is dead":           {3, "cp3", none, off(2), want{"refuse", "cp2", "lose its quorum"}},
+		"another one is stopped":        {3, "cp3", unhealthy, stopped(2), want{"refuse", "cp2", "lose its quorum"}},
+		"another one is a learner":      {3, "cp3", none, func(d draft) { d.addLearner(4) }, want{"refuse", "learner"}},
+		"another one is out of service": {3, "cp3", none, inMaintenance, want{"refuse", "cp2 is out of service"}},
+		"it's dead, and another one is out of service": {5, "cp3", none, func(d draft) { inMaintenance(d); d.powerOff(3) }, want{
+			"ignored(cp2 cp6)", "remove-member",
+		}},
+		"the seed is in service": {5, "cp1", none, func(d draft) { inMaintenance(d); d.powerOff(1) }, want{"seed(cp3)"}},
+		"HAProxy has no other server": {3, "cp3", none, func(d draft) {
+			d.stop(3)
+			b := &d.Endpoint.Balancers[0]
+			b.Backends, b.Servers = []string{"api"}, []haproxy.ServerState{{Backend: "api", Address: d.cp(3).Address, Admin: haproxy.Ready}}
+		}, want{"remove-from-load-balancer", "drain-load-balancer", "remove-member"}},
+		"only working members get new peers": {5, "cp3", unhealthy, func(d draft) { d.Endpoint.Unicast = true; d.stop(3, 4) }, want{
+			"ignored(cp4 cp6)", "update-peers(cp1 cp2 cp5)",
+		}},
 		"it's out of service":                {3, "cp2", none, inMaintenance, want{"announce-removal"}},
 		"two are dead":                       {5, "cp3", none, off(3, 5), want{"refuse", "cp5", "--allow-unhealthy"}},
 		"two are dead, with the flag":        {5, "cp3", unhealthy, off(3, 5), want{"tolerated(cp5)", "remove-member", "affects(cp5"}},
@@ -124,7 +137,7 @@ func ejectCases() map[string]ejectCase {
 			d.stop(3, 4)
 			d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(1), draftMember(2), draftMember(5)} }, 1, 2, 5)
 			d.Objects.EtcdMembers = nil
-		}, want{"ignored(cp4)", "keep-data(cp3)", "reset(cp3)", "!remove-member"}},
+		}, want{"ignored(cp4 cp6)", "keep-data(cp3)", "reset(cp3)", "!remove-member"}},
 		"an interrupted recovery has left its objects": {3, "cp3", none, func(d draft) {
 			d.stop(3)
 			d.changeView(func(v *etcd.View) { v.Members = v.Members[:2] }, 1, 2)
@@ -185,8 +198,8 @@ func ejectCases() map[string]ejectCase {
 		"nothing is left of the target": {3, "cp9", by("cp3"), nil, want{"add-to-file", "!remove-member", "!reset("}},
 
 		"a worker": {3, "w1", none, nil, want{
-			check(WorkerCanBeReset), "drain-node(w1)", "stop-worker(w1)", "reset(w1)", "remove-from-file", "delete-objects",
-			"!remove-member",
+			check(WorkerCanBeReset), "drain-node(w1)", "stop-worker(w1)", "reset(w1)", "record-removal", "remove-from-file",
+			"delete-objects", "!remove-member",
 		}},
 		"a worker keeps its data":   {3, "w1", EjectOptions{KeepData: true}, nil, want{"stop-worker(w1)", "!reset("}},
 		"a worker runs without SSH": {3, "w1", none, draft.powerOffWorker, want{"refuse", "--allow-unreachable"}},

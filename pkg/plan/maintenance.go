@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -14,6 +15,9 @@ type StartMaintenance struct {
 
 func (g StartMaintenance) next(s *health.Snapshot) Stage {
 	stage := TakeOutStage(s)
+	if stage.Scope.Members == nil { // without the API, nothing is known about the host
+		return stage
+	}
 	server, err := ServersOf(s, g.SkipDrain).Find(g.Host)
 	if stage.refuse(err); err == nil {
 		stage.refuse(append(checkAlone(s, Servers{server}), server.Problem)...)
@@ -53,6 +57,32 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 	}
 	server, err := servers.Find(g.Host)
 	stage.refuse(err, server.Problem)
-	stage.addIf(health.OutOfService(server.Mark), PutBack{server})
+	if !health.OutOfService(server.Mark) {
+		return stage
+	}
+	if reason := whyBroken(s, server); reason != "" {
+		stage.add(Unmark{server})
+		stage.Incomplete = []error{fmt.Errorf("%s is no longer in maintenance, but it can't start, because %s: to see "+
+			"how to repair it, run `%s`", server.Name, reason, s.Selection.Suggest("kubectl ha-status"))}
+		return stage
+	}
+	stage.add(PutBack{server})
 	return stage
+}
+
+// whyBroken returns why k0s must not simply start on a server, or "". The commands that repair such a host leave it
+// alone while it's out of service.
+func whyBroken(s *health.Snapshot, server Server) string {
+	for _, c := range filter(reachable(s), func(c controller) bool { return c.ID == server.ID }) {
+		switch {
+		case !c.EtcdData: // k0s would create an empty cluster
+			return "etcd's data is missing"
+		case !isVoter(c, s.Etcd.Members):
+			return "etcd has another address for it"
+		}
+	}
+	if server.Role != BalancerRole && server.Problem == nil && !server.observed.Installed() {
+		return "k0s has no service"
+	}
+	return ""
 }

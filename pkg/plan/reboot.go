@@ -50,7 +50,7 @@ func (g Reboot) next(s *health.Snapshot) Stage {
 			stage.refuse(append(checkLeaderChange(s, server), checkBootID(server))...)
 		}
 	}
-	if len(remaining) == 0 && len(progress.Done) == 0 {
+	if len(remaining) == 0 && !g.continues(s) {
 		return stage
 	}
 
@@ -66,7 +66,8 @@ func (g Reboot) next(s *health.Snapshot) Stage {
 	}
 	stage.Checks = append(stage.Checks, HostsCanLeave, SettingsMatch)
 	stage.add(VerifyCluster{})
-	stage.addIf(len(stage.Incomplete) == 0, FinishReboot{}) // otherwise, the next run only reboots the missing hosts
+	// If a run for all hosts leaves some out, the next one only reboots those.
+	stage.addIf(len(stage.Incomplete) == 0 || len(g.Hosts) > 0, FinishReboot{})
 	return stage
 }
 
@@ -75,6 +76,10 @@ func (g Reboot) choose(s *health.Snapshot, stage *Stage, all Servers, progress k
 	var named []Host
 	for _, name := range g.Hosts {
 		server, err := all.Find(name)
+		if err != nil && g.continues(s) { // the host was removed since, which must not keep the reboot unfinished
+			stage.Incomplete = append(stage.Incomplete, fmt.Errorf("the reboot has finished without a host: %w", err))
+			continue
+		}
 		stage.refuse(err, server.Problem)
 		if named = append(named, server.Host); server.Mark == health.MaintenanceMark {
 			stage.refuse(fmt.Errorf("%s is out of service: reboot it yourself, or first run `%s --end-maintenance %[1]s`",
@@ -150,11 +155,17 @@ func (a RebootHosts) NextBatch(s *health.Snapshot, remaining []Host, proven bool
 // Progress returns the progress that a run starts with.
 func (g Reboot) Progress(s *health.Snapshot) kube.Reboot {
 	progress := kube.Reboot{Request: g.Request, Begun: map[string]string{}}
-	if saved := s.Objects.Maintenance.Reboot; saved.Request == g.Request && saved.Unfinished(s.Taken) {
+	if saved := s.Objects.Maintenance.Reboot; g.continues(s) {
 		maps.Copy(progress.Begun, saved.Begun)
 		progress.Done = slices.Clone(saved.Done)
 	}
 	return progress
+}
+
+// continues reports whether the run continues an interrupted one.
+func (g Reboot) continues(s *health.Snapshot) bool {
+	saved := s.Objects.Maintenance.Reboot
+	return saved.Request == g.Request && saved.Unfinished(s.Taken)
 }
 
 // Booting returns the servers that an interrupted run has told to reboot, and that aren't back yet. The command waits

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -95,7 +96,12 @@ func TestReboot(t *testing.T) {
 
 	goalCases{"two hosts": withServers(nil, "reboot-controllers(cp1)", "reboot-workers(w1)", "!reboot-load")}.
 		run(t, Reboot{Hosts: []string{"W1", "10.10.1.2"}})
-	goalCases{"an unknown host": withServers(nil, "refuse:", "nowhere")}.run(t, Reboot{Hosts: []string{"nowhere"}})
+	goalCases{
+		"an unknown host": withServers(nil, "refuse:", "nowhere"),
+		"a host was removed during an interruption": withServers(func(d draft) {
+			d.Objects.Maintenance.Reboot = kube.Reboot{Request: "ours", Updated: d.Taken}
+		}, "incomplete:", "nowhere", "finish-reboot"),
+	}.run(t, Reboot{Hosts: []string{"nowhere"}, Request: "ours"})
 	goalCases{"a named worker is off": withServers(draft.powerOffWorker, "refuse: w1")}.
 		run(t, Reboot{Hosts: []string{"w1"}})
 	goalCases{
@@ -183,11 +189,30 @@ func TestMaintenance(t *testing.T) {
 			d.markAs("cp1", health.RebootMark)
 			d.powerOff(3)
 		}, "put-back(cp1)"),
+		"another has a new address": withServers(func(d draft) {
+			d.markAs("cp1", health.MaintenanceMark)
+			d.cp(3).Address = netip.MustParseAddr("10.10.9.9")
+		}, "put-back(cp1)"),
+		"it has a new address": withServers(func(d draft) {
+			inMaintenance("cp1")(d)
+			d.cp(1).Address = netip.MustParseAddr("10.10.9.9")
+		}, "incomplete: cp1", "another address", "unmark", "!put-back"),
+		"it has lost its data": withServers(func(d draft) { inMaintenance("cp1")(d); dropData(d.cp(1)) },
+			"incomplete: cp1", "data is missing", "unmark", "!put-back"),
 		"the API needs it": single(func(draft) {}, "start-first(cp1)", "await-api"),
 		"during a recovery": single(func(d draft) { d.cp(1).Checkpoint = &k0s.Checkpoint{Unchanged: true} },
 			"refuse:", "!start-first"),
 		"its data is missing": single(func(d draft) { dropData(d.cp(1)) }, "refuse:", "!start-first"),
 	}.run(t, EndMaintenance{Host: "cp1"})
+
+	goalCases{
+		"it runs, but bypasses the load balancer": withServers(func(d draft) {
+			d.markAs("w1", health.MaintenanceMark)
+			d.Workers[0].Bypasses = true
+		}, "put-back(w1)", "affects(w1)"),
+		"it was reset": withServers(func(d draft) { inMaintenance("w1")(d); d.Workers[0].Service = "absent" },
+			"incomplete: w1", "unmark", "!put-back"),
+	}.run(t, EndMaintenance{Host: "w1"})
 }
 
 func TestEndMaintenanceUndoesStartMaintenance(t *testing.T) {

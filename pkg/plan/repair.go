@@ -28,7 +28,7 @@ func (g Update) repair(s *health.Snapshot) (stage Stage, needed bool) {
 	for _, consider := range []func(*health.Snapshot, *Stage){
 		g.renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI,
 	} {
-		stage = Stage{Scope: Scope{Seed: HostOf(chooseSeed(controllers).Host), WithoutAPI: true}}
+		stage = Stage{Scope: Scope{Seed: HostOf(chooseSeed(inServiceFirst(s)).Host), WithoutAPI: true}}
 		if consider(s, &stage); len(stage.Actions)+len(stage.Problems) > 0 {
 			stage.warnOfWorkloads(s)
 			return stage, true
@@ -89,8 +89,12 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 		return
 	}
 	hasMoved := func(c controller) bool { return HostOf(c.Host).In(on(moved).Hosts) }
+	if slices.ContainsFunc(moved, s.ControllerOutOfService) {
+		stage.refuse(health.InMaintenance(s).Errors()...)
+		return
+	}
 	seed := chooseSeed(reachable(s))
-	if staying := filter(reachable(s), func(c controller) bool {
+	if staying := filter(inServiceFirst(s), func(c controller) bool {
 		return !hasMoved(c) && s.Etcd.Views[c.MemberID].HasQuorum()
 	}); len(staying) > 0 {
 		seed = staying[0]
@@ -102,7 +106,8 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 	stage.Scope.Seed, stage.Checks = HostOf(seed.Host), []Check{HostsHaveMoved}
 	stage.Scope.Ignored = on(filter(s.Controllers, func(c controller) bool {
 		involved := slices.ContainsFunc(moves, func(v Move) bool { return v.To == c.Address })
-		return c.Listed && c.Address.IsValid() && !involved && !slices.ContainsFunc(members, c.Runs)
+		works := slices.ContainsFunc(members, c.Runs) && c.SSH == nil && c.Serving() && !s.ControllerOutOfService(c)
+		return c.Listed && c.Address.IsValid() && !involved && !works
 	})).Hosts
 	for _, v := range moves {
 		holder, taken := etcd.ByAddress(members, v.To)
@@ -113,7 +118,9 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 	}
 
 	stage.add(BeginMove{moves}, MoveMembers{moves}, AllowSyncer{}, RestartMoved{restartOf(s, moved), moves})
-	stage.addIf(s.Endpoint.Unicast, UpdatePeers{on(reachable(s))})
+	stage.addIf(s.Endpoint.Unicast, UpdatePeers{on(filter(reachable(s), func(c controller) bool {
+		return !HostOf(c.Host).In(stage.Scope.Ignored)
+	}))})
 	stage.add(RemovePreviousAddresses{Moves: moves}, AddNewAddresses{}, ConfigMap, VerifyMove{}, FinishMove{on(moved)})
 }
 

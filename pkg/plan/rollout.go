@@ -23,14 +23,14 @@ func memberStage(s *health.Snapshot) (stage Stage, voters []controller) {
 	if len(controllers) == 0 {
 		return refuse(sshProblems(unreachable(s))...), nil
 	}
-	seed := chooseSeed(controllers)
+	seed := chooseSeed(inServiceFirst(s))
 	stage = Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}}
 	members, problems := membersOf(s, seed)
 	if len(problems) > 0 {
 		stage.refuse(problems...)
 		return stage, filter(controllers, hasJoined)
 	}
-	stage.refuse(append(health.Misplaced(controllers, members, s.Selection), s.Objects.CheckIdle())...)
+	stage.refuse(s.Objects.CheckIdle())
 	others := filter(controllers, func(c controller) bool { return !isVoter(c, members) })
 	stage.Scope.Members, stage.Scope.Ignored = members, on(others, filter(s.Workers, s.WorkerOutOfService)...).Hosts
 	return stage, filter(controllers, func(c controller) bool { return isVoter(c, members) })
@@ -48,6 +48,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	if stage.Scope.Members == nil {
 		return stage, voters
 	}
+	stage.refuse(health.Misplaced(reachable(s), stage.Scope.Members, s.Selection)...)
 	join := s.Selection.Suggest("kubectl ha-join")
 	if len(stage.Problems) == 0 { // unreachable and misplaced controllers would look like members that aren't in the file
 		for _, m := range otherVoters(voters, stage.Scope.Members) {

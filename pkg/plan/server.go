@@ -44,11 +44,11 @@ type Server struct {
 // Servers is a list of servers.
 type Servers []Server
 
-// ServersOf returns the servers in the cluster file, except for controllers that aren't members.
+// ServersOf returns the servers in the cluster file, except for controllers that are neither members nor out of service.
 func ServersOf(s *health.Snapshot, skipDrain bool) Servers {
 	var all Servers
 	for _, c := range s.Controllers {
-		if c.Listed && (c.SSH != nil || !s.Etcd.HasQuorum() || isVoter(c, s.Etcd.Members)) {
+		if c.Listed && (c.SSH != nil || !s.Etcd.HasQuorum() || isVoter(c, s.Etcd.Members) || s.ControllerOutOfService(c)) {
 			all = append(all, controllerServer(s, c, skipDrain))
 		}
 	}

@@ -153,6 +153,13 @@ func chooseSeed(controllers []controller) controller {
 	return controllers[0]
 }
 
+// inServiceFirst returns the reachable controllers in the order in which they're good seeds. Someone can shut down a
+// controller that's out of service at any time, even if k0s runs there.
+func inServiceFirst(s *health.Snapshot) []controller {
+	inService := filter(reachable(s), func(c controller) bool { return !s.ControllerOutOfService(c) })
+	return append(inService, filter(reachable(s), s.ControllerOutOfService)...)
+}
+
 // membersOf returns the seed's list of etcd members, or the reasons why the seed has none that's up to date.
 func membersOf(s *health.Snapshot, seed controller) ([]etcd.Member, []error) {
 	view := s.Etcd.Views[seed.MemberID]

@@ -152,6 +152,17 @@ func updateCases() goalCases {
 
 		"one has moved": withDrift(func(d draft) { d.moveTo(1, "10.10.9.9") },
 			"seed(cp2)", "begin-move(cp1)", "restart-moved(cp1)", "finish-move(cp1)", "stage 2", "verify"),
+		"it has moved while out of service": withDrift(func(d draft) {
+			d.addObjects()
+			d.markAs("cp1", health.MaintenanceMark)
+			d.moveTo(1, "10.10.9.9")
+		}, "refuse: cp1", "--end-maintenance", "!begin-move"),
+		"another one is out of service": withDrift(func(d draft) {
+			d.addObjects()
+			d.markAs("cp2", health.MaintenanceMark)
+			d.moveTo(1, "10.10.9.9")
+			d.Endpoint.Unicast = true
+		}, "seed(cp3)", "ignored(cp2)", "restart-moved(cp1)", "update-peers(cp1 cp3)", "stage 2", "refuse: cp2"),
 		"two have swapped": withDrift(func(d draft) {
 			d.moveTo(1, "10.10.3.2")
 			d.moveTo(3, "10.10.1.2")

@@ -23,21 +23,18 @@ func (s *scenario) status(c *cluster) health.Findings {
 	return health.Diagnose(r.observeForStatus()).Findings
 }
 
-// checkAdvice checks rule 5. If it has no verdict, it returns the reason.
+// checkAdvice checks rule 5.
 //
 // The user follows the first fix that changes anything, and only tries the alternatives if no fix does.
-func (s *scenario) checkAdvice(c *cluster) (noVerdict string) {
+func (s *scenario) checkAdvice(c *cluster) {
 	var visited []string
 	for {
 		findings, before := s.status(c), s.describe()
 		if len(findings) == 0 {
 			s.checkHealthy(c)
-			return ""
+			return
 		}
 		if slices.Contains(visited, before) || len(visited) == maxFixes {
-			if bug := s.openBug(c); bug != "" {
-				return "of an open bug: " + bug
-			}
 			s.fail(adviceWorks, "the advice for %v changes nothing, or goes in a circle", idsOf(findings))
 		}
 		visited = append(visited, before)
@@ -48,17 +45,6 @@ func (s *scenario) checkAdvice(c *cluster) (noVerdict string) {
 			}
 		}
 	}
-}
-
-// openBug returns the known reason why the advice leads nowhere, or "". Delete a case when you fix its bug.
-func (s *scenario) openBug(c *cluster) string {
-	anyController := func(condition func(*host) bool) bool { return slices.ContainsFunc(c.file.controllers, condition) }
-	switch {
-	case anyController(func(h *host) bool { return h.running && !slices.Equal(h.loaded.peers, h.config.peers) }) &&
-		len(s.holders(usersNetwork, c.file.address)) > 1:
-		return "no command restarts k0s if an interrupted one has already written the unicast peers"
-	}
-	return s.otherOpenBug(c)
 }
 
 func idsOf(findings health.Findings) (ids []health.ID) {
@@ -123,7 +109,7 @@ func (s *scenario) tryCommand(c *cluster, command []string, calm bool) error {
 
 // What the user looks for in an error.
 var (
-	quotedCommand = regexp.MustCompile("`(k0s start|kubectl [^`]*)`")
+	quotedCommand = regexp.MustCompile("`(k0s start|k0s stop|kubectl [^`]*)`")
 	powerOff      = regexp.MustCompile(`(?i)power (it )?off`)
 )
 
@@ -141,6 +127,9 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		if h.off && strings.Contains(err.Error(), noResponse(h)) {
 			s.tell("The user powers on %s.", h)
 			h.powerOn()
+		}
+		if strings.Contains(err.Error(), mayBeRemoved(h.address)) {
+			s.resetRemoved(c, h)
 		}
 		if h.data != nil && !slices.Contains(c.file.controllers, h) && slices.Contains(s.namesIn(err.Error()), h.name) {
 			s.addToFile(c, h)
@@ -160,7 +149,7 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		names := s.namesIn(line)
 		switch command := strings.Fields(quoted[1]); {
 		case command[0] == "k0s":
-			s.runOn(names, []string{"systemctl", "start", k0s.ControllerService})
+			s.runOn(names, []string{"systemctl", command[1], k0s.ControllerService})
 		case command[1] == "ha-reset":
 			if h := s.find(names[0]); h.owner == c && !c.hasBackupFor(h) {
 				s.reset(h)
@@ -182,6 +171,16 @@ func (c *cluster) hasBackupFor(h *host) bool {
 func (s *scenario) namesIn(text string) []string {
 	words := strings.FieldsFunc(text, func(r rune) bool { return unicode.IsPunct(r) || unicode.IsSpace(r) })
 	return filter(words, func(word string) bool { return s.find(word) != nil })
+}
+
+// resetRemoved resets those of the controllers that are neither in the cluster file nor members.
+func (s *scenario) resetRemoved(c *cluster, controllers ...*host) {
+	api := first(c.file.controllers, (*host).serves)
+	for _, h := range filter(controllers, func(h *host) bool { return h.owner == c && h.data != nil && api != nil }) {
+		if !slices.Contains(c.file.controllers, h) && api.data.member(h.data.id).id == 0 {
+			s.reset(h)
+		}
+	}
 }
 
 // resetOutdated resets those of the controllers that don't have the same history as the one with the best data.
@@ -223,6 +222,8 @@ func (s *scenario) runOn(names, command []string) {
 		case verb == "start":
 			h.outOfService = false // the user knows about the maintenance, and ends it
 			h.start()
+		case verb == "stop":
+			h.stop()
 		case verb == "restart":
 			h.restart()
 		case verb == "enable":
@@ -268,9 +269,17 @@ func (s *scenario) repair(c *cluster, f fix) {
 				s.removeFromFile(c, h)
 			}
 		}
-	case health.EtcdIsolated, health.EtcdDisagrees, health.BackendDown, health.APIUnreachable, health.AddressDuplicate:
+	case health.EtcdIsolated, health.EtcdDisagrees, health.BackendDown, health.APIUnreachable, health.AddressDuplicate,
+		health.AddressUnassigned:
 		for _, h := range s.hosts {
 			h.repairNetwork()
+		}
+		if f.alternative {
+			s.resetRemoved(c, s.holders(usersNetwork, c.file.address)...)
+		}
+	case health.MemberUnlisted:
+		for _, h := range hosts {
+			s.addToFile(c, h)
 		}
 	case health.NodeNotReady:
 		for _, h := range filter(hosts, func(h *host) bool { return h.role == worker && !h.outOfService }) {

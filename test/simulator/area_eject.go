@@ -24,9 +24,8 @@ func ejectArea() area {
 
 // removals is what ha-eject saves in the ConfigMap.
 type removals struct {
-	removing    string // the argument for a host that isn't in the cluster file
-	removingAt  netip.Addr
-	lastRemoved string
+	lastRemoved string     // the argument
+	removingAt  netip.Addr // of a host that isn't in the cluster file
 }
 
 func randomEject(s *scenario, c *cluster) []string {
@@ -95,7 +94,7 @@ func (r *run) ejectGoal(args []string) plan.Goal {
 // findController keeps a host that isn't in the cluster file in all later states.
 func (r *run) findController(state *health.Snapshot, api *host, argument, replacement string) (plan.Target, error) {
 	var saved netip.Addr
-	if api.data.removing == argument {
+	if api.data.lastRemoved == argument {
 		saved = api.data.removingAt
 	}
 	if h := r.at(plan.UnlistedAddress(state, argument, saved)); h != nil {
@@ -153,7 +152,7 @@ func (r *run) executeEject(action plan.Action) error {
 	case plan.TakeSnapshot, plan.TransferLeadership, plan.AwaitNoNewConnections, plan.CloseConnections:
 		return r.ask(r.seed) // the world has neither these snapshots nor connections, and elects a leader at once
 	case plan.SaveAddress:
-		return r.write("save the address", func(s *state) { s.removing, s.removingAt = l.Argument, h.address })
+		return r.write("save the address", func(s *state) { s.removals = removals{l.Argument, h.address} })
 	case plan.MarkForRemoval:
 		l.undo(func() error { return r.markMember(r.find(l.EtcdMember), "") })
 		return r.markMember(r.find(l.EtcdMember), health.EjectMark)
@@ -191,7 +190,11 @@ func (r *run) executeEject(action plan.Action) error {
 		return r.configure(plan.ConfigMap)
 	case plan.RemoveFromFile:
 		return l.removeEntry()
-	case plan.DeleteTargetObjects, plan.DeleteTargetNode:
+	case plan.RecordRemoval:
+		return l.record()
+	case plan.DeleteTargetNode:
+		return l.deleteNode()
+	case plan.DeleteTargetObjects:
 		return l.deleteObjects()
 	case plan.VerifyRemoval:
 		return r.await(r.seed, "has a healthy cluster", l.isVerified)
@@ -326,17 +329,20 @@ func (l removal) removeEntry() error {
 	return nil
 }
 
+func (l removal) record() error {
+	return l.write("save the argument", func(s *state) { s.removals = removals{lastRemoved: l.Argument} })
+}
+
+func (l removal) deleteNode() error {
+	return l.write("delete the Node", func(s *state) { s.nodes = without(s.nodes, objectOf(s.nodes, l.find(l.Node))) })
+}
+
 func (l removal) deleteObjects() error {
-	return inOrder(
-		func() error { return l.write("save the argument", func(s *state) { s.lastRemoved = l.Argument }) },
-		func() error {
-			return l.write("delete the Node", func(s *state) { s.nodes = without(s.nodes, objectOf(s.nodes, l.find(l.Node))) })
-		},
-		func() error {
-			return l.write("delete the EtcdMember", func(s *state) {
-				s.etcdMembers = without(s.etcdMembers, objectOf(s.etcdMembers, l.find(l.EtcdMember)))
-			})
+	return inOrder(l.record, l.deleteNode, func() error {
+		return l.write("delete the EtcdMember", func(s *state) {
+			s.etcdMembers = without(s.etcdMembers, objectOf(s.etcdMembers, l.find(l.EtcdMember)))
 		})
+	})
 }
 
 func (l removal) isVerified() bool {
@@ -357,12 +363,12 @@ func (r *run) checkEject(c plan.Check) error {
 	case plan.TargetIsDown:
 		return checkEach(r.stage.Removal.Addresses, func(address netip.Addr) error {
 			h := r.at(address)
-			return problemIf(h != nil && h.ready && r.seed.reaches(h), "SSH fails on %s, but its API server runs", address)
+			return problemIf(h != nil && h.ready && r.seed.reaches(h),
+				"SSH fails on %s, but its API server runs: run `k0s stop` on it yourself", h)
 		})
 	case plan.BalancersCanDrain:
 		return errors.Join(checkEach(r.file.balancers, r.checkWorks),
-			checkEach(r.reachable(r.file.balancers), r.checkNotTaken),
-			checkEach(r.reachable(r.file.balancers), r.removalOf(*r.stage.Removal).checkCanDrain))
+			checkEach(r.reachable(r.file.balancers), r.checkNotTaken))
 	}
 	return errOtherArea
 }

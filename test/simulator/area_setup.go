@@ -230,12 +230,11 @@ func (r *run) updatePeers() error {
 			return err
 		}
 		c := r.configFor(h)
-		lacksPeer := slices.ContainsFunc(c.peers, func(p netip.Addr) bool { return !slices.Contains(h.config.peers, p) })
 		mayRestart := etcd.CanSpareVoter(membersOf(&data{state: *s}), func(m etcd.Member) bool {
 			return !slices.ContainsFunc(r.controllers, func(other *host) bool { return m.HasAddress(other.address) })
 		})
 		switch {
-		case !mayRestart && h.config.balances && !lacksPeer:
+		case !mayRestart && !h.lacksPeer(c.peers):
 			err = r.change(h, "write k0s.yaml", func() { h.config = c })
 		case !mayRestart && etcd.Tolerates(etcd.Voters(membersOf(&data{state: *s}))) > 0:
 			err = errors.New("refused to restart k0s for the new unicast peers, because etcd could lose its quorum")
@@ -336,7 +335,10 @@ func (r *run) isVerified() bool {
 		return !r.reaches(h) || !h.serves() || h.leader != r.seed.leader || h.kubelet && !r.isReady(h, r.seed) ||
 			slices.ContainsFunc(r.reachable(r.file.balancers), func(lb *host) bool { return !slices.Contains(r.healthy(lb), h) })
 	}
-	return !slices.ContainsFunc(r.controllers, fails) && len(r.holders(usersNetwork, r.file.address)) < 2 &&
+	holders := filter(r.holders(usersNetwork, r.file.address), func(h *host) bool {
+		return h.role == balancer || slices.Contains(r.controllers, h)
+	})
+	return !slices.ContainsFunc(r.controllers, fails) && len(holders) < 2 &&
 		len(filter(r.seed.data.members, isVoter)) == len(r.seed.data.members)
 }
 

@@ -63,7 +63,11 @@ func (r *run) checkServer(w health.Worker) error {
 	}
 	api := r.route(h.network, h.server)
 	return problemIf(api != nil && id.Server(api.ca, []netip.Addr{api.address}) == health.Elsewhere,
-		"%s is a worker of another control plane with the same CA", h)
+		"%s is a worker of another control plane with the same CA, %s", h, mayBeRemoved(h.server))
+}
+
+func mayBeRemoved(server netip.Addr) string {
+	return "at " + server.String() + ": if that's a removed controller, reset it"
 }
 
 func (r *run) checkNodeName(h *host) error {

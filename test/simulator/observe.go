@@ -279,10 +279,22 @@ func (r *run) bypasses(h *host) bool {
 	return h.config.external != r.file.address || h.ready && h.loaded.external != r.file.address
 }
 
-// hasStalePeers reports whether a controller's k0s.yaml lists other unicast peers than these controllers.
+// hasStalePeers reports whether a controller's k0s.yaml lists other unicast peers than these controllers, or
+// its running k0s lacks one.
 func (r *run) hasStalePeers(h *host, controllers []*host) bool {
-	return r.file.kind == unicast && h.config.unicast &&
-		(!h.config.balances || !slices.Equal(h.config.peers, r.peersOf(h, controllers)))
+	if r.file.kind != unicast || !h.config.unicast {
+		return false
+	}
+	peers := r.peersOf(h, controllers)
+	return !slices.Equal(h.config.peers, peers) || h.lacksPeer(peers)
+}
+
+// lacksPeer is like ControlPlane.lacksPeer.
+func (h *host) lacksPeer(peers []netip.Addr) bool {
+	return !h.config.balances || slices.ContainsFunc(peers, func(p netip.Addr) bool {
+		knows := func(c config) bool { return c.balances && slices.Contains(c.peers, p) }
+		return !knows(h.config) || h.ready && !knows(h.loaded)
+	})
 }
 
 func (r *run) observeObjects(api *host) *health.Objects {

@@ -88,7 +88,6 @@ func (r *run) replacesData() bool {
 
 // checkChange makes a command's change to a host, and checks rules 1 to 4.
 func (r *run) checkChange(h *host, change func()) {
-	defer r.recognizeOpenBug(*h)
 	r.checkTouch(h)
 	c, before, hadQuorum, serving := r.cluster, *h, r.hasQuorum(r.cluster), r.servingBalancers()
 	var history uint64
@@ -228,20 +227,22 @@ func (r *run) checkAnnounced(h *host, risk plan.Risk, what string) {
 	}
 }
 
-// checkRerun checks rule 6. A new restore is meant to restore again.
+// checkRerun checks rule 6. A new restore is meant to restore again. If a controller is out of service, and only one of
+// the two runs has an API that says so, the second one may refuse.
 func (r *run) checkRerun(line []string) {
 	if r.backup != nil || r.startsOver {
 		return
 	}
-	defer r.recognizeOpenBug(host{})
 	r.settle()
-	before, starts := r.describe(), r.starts()
+	describe := func() string { return strings.ReplaceAll(r.describe(), " out-of-service", "") } // the marks show that
+	before, starts := describe(), r.starts()
 	unmute := r.mute()
 	_, err := r.runOnce(r.cluster, line, true)
 	unmute()
 	r.settle()
-	switch after := r.describe(); {
-	case err != nil:
+	mayRefuse := r.beganWithAPI != r.hasQuorum(r.cluster) && slices.ContainsFunc(r.file.controllers, isMarked)
+	switch after := describe(); {
+	case err != nil && !mayRefuse:
 		r.fail(converges, "a second run fails: %v", err)
 	case after != before:
 		r.fail(converges, "a second run changes this:\n%s", strings.Join(filter(strings.Split(before, "\n"), func(line string) bool {
@@ -250,6 +251,11 @@ func (r *run) checkRerun(line []string) {
 	case r.starts() != starts:
 		r.fail(converges, "a second run restarts k0s")
 	}
+}
+
+// isMarked reports whether a controller's own data says that it's out of service.
+func isMarked(h *host) bool {
+	return h.data != nil && health.OutOfService(objectOf(h.data.etcdMembers, h).mark)
 }
 
 func (w *world) starts() (n int) {
@@ -271,7 +277,6 @@ func (r *run) isPredictable() bool {
 }
 
 func (r *run) checkPrediction() {
-	defer r.recognizeOpenBug(host{})
 	if lines := plan.Differences(r.predicted, r.state); len(lines) > 0 {
 		r.fail(predicts, "%s", strings.Join(lines, "\n"))
 	}

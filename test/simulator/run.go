@@ -59,6 +59,7 @@ type run struct {
 	disturbances int  // how often something has
 	stopped      error
 	ended        bool
+	beganWithAPI bool
 	confirmed    plan.Plan
 	state        *health.Snapshot // the latest one
 	predicted    *health.Snapshot
@@ -188,6 +189,7 @@ func (r *run) Observe(context.Context) (*health.Snapshot, error) {
 	r.members = nil
 	isFirst := r.state == nil
 	if r.state, r.seen = r.observeForPlan(), r.knowledge(); isFirst {
+		r.beganWithAPI = r.state.Objects.Unknown == nil
 		r.forgetHiddenMaintenance()
 	}
 	if r.predicted != nil {

@@ -15,15 +15,13 @@ type Result struct {
 	// Broken is the rule that the scenario has broken, or empty.
 	Broken Rule
 	How    string
-	// NoVerdict says why rule 5 couldn't be checked to its end, or is empty.
-	NoVerdict string
 }
 
 // Run plays the scenario with this seed.
 func Run(seed uint64) Result {
 	s := newScenario(seed, nil)
 	s.play()
-	return Result{Broken: s.broken.rule, How: s.broken.how, NoVerdict: s.noVerdict}
+	return Result{Broken: s.broken.rule, How: s.broken.how}
 }
 
 // Story plays a scenario, and says what has happened. It leaves out the events without which the same rule breaks, too.
@@ -59,7 +57,6 @@ type scenario struct {
 	writes    int
 	histories []uint64 // that rule 2 has been checked for
 	broken    violation
-	noVerdict string
 }
 
 func newScenario(seed uint64, skipped []uint64) *scenario {
@@ -72,8 +69,6 @@ func (s *scenario) play() {
 	defer func() {
 		switch cause := recover().(type) {
 		case nil:
-		case knownBug:
-			s.noVerdict = "of an open bug: " + string(cause)
 		case violation:
 			s.broken = cause
 		default:
@@ -94,7 +89,7 @@ func (s *scenario) play() {
 	s.awaitReboots()
 	for _, c := range s.clusters {
 		s.correctFile(c)
-		s.noVerdict = cmp.Or(s.checkAdvice(c), s.noVerdict)
+		s.checkAdvice(c)
 	}
 }
 

@@ -25,13 +25,12 @@ var (
 
 func TestSimulate(t *testing.T) {
 	var (
-		next      atomic.Uint64
-		stop      atomic.Bool
-		playing   sync.WaitGroup
-		mu        sync.Mutex
-		played    int
-		noVerdict = map[string]int{}
-		failed    = map[uint64]Result{}
+		next    atomic.Uint64
+		stop    atomic.Bool
+		playing sync.WaitGroup
+		mu      sync.Mutex
+		played  int
+		failed  = map[uint64]Result{}
 	)
 	if *firstSeed == 0 {
 		*firstSeed = 1 + rand.Uint64N(1e12)
@@ -52,8 +51,6 @@ func TestSimulate(t *testing.T) {
 				if result.Broken != "" {
 					failed[*firstSeed+i] = result
 					stop.Store(!*keepGoing)
-				} else if result.NoVerdict != "" {
-					noVerdict[result.NoVerdict]++
 				}
 				mu.Unlock()
 			}
@@ -62,9 +59,6 @@ func TestSimulate(t *testing.T) {
 	playing.Wait()
 	elapsed := time.Since(began)
 	t.Logf("%d scenarios in %.1f s (%.0f a minute)", played, elapsed.Seconds(), float64(played)/elapsed.Minutes())
-	for _, reason := range slices.Sorted(maps.Keys(noVerdict)) {
-		t.Logf("%d have no verdict, because %s", noVerdict[reason], reason)
-	}
 	seeds := slices.Sorted(maps.Keys(failed))
 	for _, seed := range seeds {
 		t.Errorf("scenario %d (seed %d) breaks %s -- %s", seed-*firstSeed+1, seed, failed[seed].Broken, firstLine(failed[seed].How))

@@ -131,7 +131,8 @@ func (cp *ControlPlane) CheckServers(ctx context.Context, id health.Identity, wo
 		if id.Server(cp.Seed.CA, addresses) != health.Elsewhere {
 			return nil
 		}
-		return fmt.Errorf("it's a worker of another control plane with the same CA, at %s: remove it from the cluster "+
-			"file. If this cluster is a restored copy, delete the worker's Node with `kubectl delete node`", m.APIServer)
+		return fmt.Errorf("it's a worker of another control plane with the same CA, at %s: if that's a removed "+
+			"controller, reset it. Otherwise, remove the worker from the cluster file. If this cluster is a restored copy, "+
+			"delete the worker's Node with `kubectl delete node`", m.APIServer)
 	}))
 }

@@ -87,7 +87,7 @@ func UpdatePeers(title string, cp *ControlPlane) step.Step {
 	}
 }
 
-// withOldPeers returns the controllers whose k0s.yaml doesn't list all others.
+// withOldPeers returns the controllers whose k0s.yaml doesn't list all others, or whose k0s hasn't restarted since.
 func (cp *ControlPlane) withOldPeers() []*Controller {
 	if !cp.File.LoadBalancer.CPLB {
 		return nil
@@ -97,7 +97,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 			return true
 		}
 		object, _ := cp.WithAddresses(m.Config, m)
-		return len(object.Changes(m.Config, nil)) == 0
+		return len(object.Changes(m.Config, nil)) == 0 && !cp.lacksPeer(m)
 	})
 }
 
@@ -105,7 +105,7 @@ func (cp *ControlPlane) withOldPeers() []*Controller {
 // knows previous ones. They do no harm until k0s restarts.
 func (cp *ControlPlane) lacksPeer(m *Controller) bool {
 	return !m.Config.CPLB() || slices.ContainsFunc(cp.othersThan(m), func(address string) bool {
-		return !m.Config.HasPeer(address)
+		return !m.Config.HasPeer(address) || m.Running() && m.Status().LacksPeer(address)
 	})
 }
 

@@ -1,6 +1,7 @@
 package controlplane
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,6 +79,21 @@ func TestPeersAreOnlyUpdatedIfTheyChange(t *testing.T) {
 		only(cp, cp.Controllers()[:c.left]...)
 		if got := names(cp.withOldPeers()); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// A command was killed after it had written k0s.yaml.
+func TestPeersAreOutdatedUntilK0sRestarts(t *testing.T) {
+	_, cp := inspectCPLB(t, map[string]string{"10.10.0.2": "10.10.1.2, 10.10.2.2", "10.10.1.2": "10.10.0.2, 10.10.2.2"})
+	const status = `{"ClusterConfig": {"spec": {"network": {"controlPlaneLoadBalancing": {"enabled": true, "keepalived":
+		{"vrrpInstances": [{"unicastSourceIP": "10.10.0.2", "unicastPeers": [%s]}]}}}}}}`
+	for _, c := range [][2]string{{`"10.10.1.2"`, "cp1"}, {`"10.10.1.2", "10.10.2.2", "10.10.9.9"`, ""}} {
+		if err := json.Unmarshal(fmt.Appendf(nil, status, c[0]), cp.Controllers()[0].Status()); err != nil {
+			t.Fatal(err)
+		}
+		if got := names(cp.withOldPeers()); got != c[1] {
+			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
 		}
 	}
 }

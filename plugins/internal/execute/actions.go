@@ -129,6 +129,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.takeOut(a.Server)
 	case plan.PutBack:
 		return step.Step{Run: func(ctx context.Context) error { return e.putBack(ctx, a.Server) }}
+	case plan.Unmark:
+		return e.unmark(a.Server)
 	case plan.RebootHosts:
 		return e.rebootHosts(a)
 	case plan.FinishReboot:

@@ -132,6 +132,8 @@ func (l *removal) step(action plan.Action) step.Step {
 		return lb.Remove("", l.servers(), cp.ReservedServers)
 	case plan.RemoveFromConfigMap:
 		return controlplane.SaveHosts("", cp, l.Member)
+	case plan.RecordRemoval:
+		return l.record()
 	case plan.RemoveFromFile:
 		return l.removeEntry()
 	case plan.DeleteTargetObjects:

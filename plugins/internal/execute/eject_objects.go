@@ -130,12 +130,19 @@ func deleteObject(ctx context.Context, name string, remove func(context.Context,
 	return remove(ctx, name)
 }
 
+func (l *removal) record() step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		k, err := l.cp.API(ctx)
+		if err != nil {
+			return err
+		}
+		return k.SetLastRemoved(ctx, l.Argument)
+	}}
+}
+
 func (l *removal) deleteNode() step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		k, err := l.cp.API(ctx)
-		if err == nil {
-			err = k.SetLastRemoved(ctx, l.Argument)
-		}
 		if err != nil {
 			return err
 		}

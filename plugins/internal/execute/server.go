@@ -254,6 +254,18 @@ func (e *Executor) putBack(ctx context.Context, planned plan.Server) error {
 	return r.PutBack(ctx, e.op.Settings.Report)
 }
 
+// unmark uncordons a server's Node, and removes its mark.
+func (e *Executor) unmark(planned plan.Server) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		if planned.Node != "" {
+			if err := controlplane.DrainNode("", e.op.ControlPlane, planned.Node, e.Rollout.Drain).Undo(ctx); err != nil {
+				return err
+			}
+		}
+		return e.marker(planned)(ctx, "")
+	}}
+}
+
 // observeServers adds the facts to a state that plan.ServersOf needs.
 func (e *Executor) observeServers(ctx context.Context, s *health.Snapshot) {
 	lb := e.op.LoadBalancer

@@ -106,9 +106,9 @@ func (k floating) Observe(ctx context.Context, _ []haproxy.BackendServer) *healt
 	return &health.Endpoint{URL: k.lb.APIServer(), VirtualAddress: k.cp.ObserveAddress(ctx)}
 }
 
-func (k floating) Verification(Servers, health.Selection) (string, Check) {
+func (k floating) Verification(_ Servers, selection health.Selection) (string, Check) {
 	return "virtual address", func(ctx context.Context) (string, error) {
-		return outcome(k.cp.ObserveAddress(ctx).Row())
+		return outcome(k.cp.ObserveAddress(ctx).Row(selection))
 	}
 }
 

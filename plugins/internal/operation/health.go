@@ -65,7 +65,7 @@ func (op *Operation) Health() []Check {
 }
 
 func (op *Operation) checkAddress(ctx context.Context) (string, error) {
-	row := op.LoadBalancer.ObserveAddress(ctx).Row()
+	row := op.LoadBalancer.ObserveAddress(ctx).Row(op.Options.Selection())
 	if row.Err() != nil && len(op.LoadBalancer.Holders(ctx)) == 0 {
 		if name := op.LoadBalancer.Returned(ctx); name != "" { // CheckAPI finds out whether the address works
 			return "may be on " + name + ", which is back", nil

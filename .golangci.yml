@@ -147,30 +147,16 @@ linters:
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/ha, desc: commands import plugins/internal}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers, desc: commands import plugins/internal}
-        # In plugins/internal, imports go this way: execute → update → operation → syncerinstall → loadbalancer →
-        # controlplane → machine.
-        machine:
-          files: ["**/plugins/internal/machine/**"]
+        # Code that observes or checks never imports the packages that act.
+        reading:
+          files: ["**/plugins/internal/observe/**", "**/plugins/internal/preflight/**", "**/plugins/internal/drift/**"]
           deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer, desc: it imports machine}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane, desc: it imports machine}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it imports machine}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports machine}
-        loadbalancer:
-          files: ["**/plugins/internal/loadbalancer/**"]
-          deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it imports loadbalancer}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports loadbalancer}
-        controlplane:
-          files: ["**/plugins/internal/controlplane/**"]
-          deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer, desc: it imports controlplane}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it imports controlplane}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports controlplane}
-        syncerinstall:
-          files: ["**/plugins/internal/syncerinstall/**"]
-          deny:
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/operation, desc: it imports syncerinstall}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/backup, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/execute, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/join, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/update, desc: it changes hosts}
   exclusions:
     rules:
       - path-except: pkg/plan/

@@ -169,6 +169,16 @@ type Controller struct {
 // Inspected reports whether it's known which cluster the controller belongs to. SSH may have failed after that.
 func (c Controller) Inspected() bool { return c.SSH == nil || c.CA != "" }
 
+// HasJoined reports whether the controller has completed its join. A failed join leaves a token, or a CA without a
+// database.
+func (c Controller) HasJoined() bool { return c.CA != "" && c.EtcdData && !c.Token }
+
+// Isolated reports whether an interrupted recovery has made the controller the only member of its etcd. If k0s starts
+// there, there may be two control planes.
+func (c Controller) Isolated() bool {
+	return c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged
+}
+
 // Member returns the controller's etcd member. If the controller has moved, the member has another address.
 func (c Controller) Member(members []etcd.Member) (etcd.Member, bool) {
 	for _, isOwn := range []func(etcd.Member) bool{

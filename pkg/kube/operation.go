@@ -191,52 +191,6 @@ func (*OutdatedError) Error() string {
 	return "another command has changed the control plane in the meantime: run the same command again"
 }
 
-// CheckNoOperationSince returns an OutdatedError if another command has released the Lease since the given time. It
-// ignores times in the future, so that a wrong clock on the other machine can't block commands.
-func (c *Cluster) CheckNoOperationSince(ctx context.Context, since time.Time) error {
-	lease, err := c.operationLease(ctx)
-	if err != nil {
-		return err
-	}
-	holder, changed := lease.Spec.HolderIdentity, lease.Spec.RenewTime
-	if (holder == nil || *holder == "") && changed != nil && changed.After(since) && !changed.After(time.Now()) {
-		return &OutdatedError{}
-	}
-	return nil
-}
-
-// CheckUnlockedSince returns an error if a command has held the Lease since the given time, or hasn't released it.
-func (c *Cluster) CheckUnlockedSince(ctx context.Context, since time.Time) error {
-	lease, err := c.operationLease(ctx)
-	if err != nil {
-		return err
-	}
-	holder, changed := lease.Spec.HolderIdentity, lease.Spec.RenewTime
-	if holder != nil && *holder != "" || changed != nil && changed.After(since) {
-		return &OutdatedError{}
-	}
-	return nil
-}
-
-// RecordOperation is for commands that started while the API was down, and so don't hold the Lease. It updates the
-// Lease as if it was just released, so that CheckNoOperationSince notices them. It doesn't change a Lease that has a
-// holder.
-func (c *Cluster) RecordOperation(ctx context.Context) error {
-	lease, err := c.operationLease(ctx)
-	if err != nil || lease.Spec.HolderIdentity != nil && *lease.Spec.HolderIdentity != "" {
-		return err
-	}
-	leases := c.Client.CoordinationV1().Leases(metav1.NamespaceSystem)
-	lease.Spec.RenewTime = new(metav1.NowMicro())
-	if lease.Name == "" {
-		lease.Name = OperationLease
-		_, err = leases.Create(ctx, lease, metav1.CreateOptions{})
-	} else {
-		_, err = leases.Update(ctx, lease, metav1.UpdateOptions{})
-	}
-	return err
-}
-
 // heldBy returns an error with the Lease's holder, or nil if the Lease is free, expired or abandoned.
 func heldBy(lease *coordinationv1.Lease, abandoned func(holder string) bool, now time.Time) *OperationHeldError {
 	holder := lease.Spec.HolderIdentity

@@ -219,38 +219,3 @@ func TestOperation(t *testing.T) {
 		})
 	}
 }
-
-func TestCheckNoOperationSince(t *testing.T) {
-	for name, c := range map[string]struct {
-		holder   string
-		ago      time.Duration
-		outdated bool
-	}{
-		"released before":    {"", time.Hour, false},
-		"released meanwhile": {"", time.Second, true},
-		"wrong clock":        {"", -time.Hour, false},
-		"held":               {"anna", time.Second, false},
-	} {
-		cluster := &Cluster{Client: fake.NewClientset(&coordinationv1.Lease{
-			ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: OperationLease},
-			Spec:       coordinationv1.LeaseSpec{HolderIdentity: &c.holder, RenewTime: &metav1.MicroTime{Time: time.Now().Add(-c.ago)}},
-		})}
-		if err := cluster.CheckNoOperationSince(t.Context(), time.Now().Add(-time.Minute)); (err != nil) != c.outdated {
-			t.Errorf("%s: got %v", name, err)
-		}
-	}
-}
-
-func TestRecordOperation(t *testing.T) {
-	c := &Cluster{Client: fake.NewClientset()}
-	for range 2 { // without and with a Lease
-		began := time.Now().Add(-time.Microsecond)
-		if err := c.RecordOperation(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		lease, err := c.Operation(t.Context(), nil)
-		if c.CheckNoOperationSince(t.Context(), began) == nil || lease.Held != nil || err != nil {
-			t.Error("the Lease must show the operation, but must not be held")
-		}
-	}
-}

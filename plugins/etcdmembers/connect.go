@@ -15,15 +15,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // connection is the connections to the controllers and the API.
 type connection struct {
-	cp        *controlplane.ControlPlane // without controllers if the user doesn't want SSH
-	api       *kube.Cluster              // nil until an API server has responded
-	chosen    bool                       // api is from the user's kubeconfig
-	timeout   time.Duration              // for each API server
-	selection health.Selection
+	controllers *observe.Controllers // none if the user doesn't want SSH
+	api         *kube.Cluster        // nil until an API server has responded
+	chosen      bool                 // api is from the user's kubeconfig
+	timeout     time.Duration        // for each API server
+	selection   health.Selection
 }
 
 // clusterState is the result of one poll.
@@ -49,7 +50,8 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 	return func(ctx context.Context) (*connection, error) {
 		conn := &connection{timeout: o.RequestTimeout, selection: o.Selection()}
 		if !o.SSH {
-			conn.cp = controlplane.New(settings, &config.File{Cluster: &config.Cluster{}}, controlplane.ConnectThrough(connect))
+			none := &config.File{Cluster: &config.Cluster{}}
+			conn.controllers = observe.NewControllers(settings, none, controlplane.ConnectThrough(connect), o.Override)
 			var err error
 			conn.chosen = true
 			conn.api, err = o.KubeFlags.API()
@@ -63,10 +65,10 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			}
 		}
 		conn.api, conn.chosen = o.UserAPI(), o.UserAPI() != nil
-		conn.cp = o.NewControlPlane(settings, controlplane.ConnectThrough(toHosts))
-		conn.cp.Inspect(ctx)
-		problems := conn.cp.Identity(o.Cluster.LoadBalancer).CheckOneCluster()
-		if err := cmp.Or(cli.Preflight(problems), o.CheckRecordedFile(conn.cp)); err != nil {
+		conn.controllers = observe.NewControllers(settings, o.Cluster, controlplane.ConnectThrough(toHosts), o.Override)
+		conn.controllers.Inspect(ctx)
+		id := conn.controllers.Identity()
+		if err := cmp.Or(cli.Preflight(id.CheckOneCluster()), o.CheckRecordedFile(id)); err != nil {
 			conn.close()
 			return nil, err
 		}
@@ -93,14 +95,15 @@ func (conn *connection) poll(ctx context.Context) clusterState {
 	if conn.chosen {
 		listing.Go(list)
 	}
-	c := clusterState{Snapshot: conn.cp.Observe(ctx, func(ready *kube.Cluster) {
+	c := clusterState{Snapshot: conn.controllers.Observe(ctx, func(ready *kube.Cluster) {
 		if !conn.chosen {
 			conn.api = ready
 			list()
 		}
 	})}
 	listing.Wait()
-	c.Objects, c.unlisted, c.Selection, c.clients = objects, unlisted, conn.selection, conn.cp.Clients(ctx)
+	c.Objects, c.unlisted, c.Selection = objects, unlisted, conn.selection
+	c.clients = conn.controllers.Clients(ctx, c.Snapshot)
 	if len(c.Etcd.Members) == 0 {
 		c.failure = errors.Join(health.Diagnose(c.Snapshot).Findings.Without(health.NotChecked).Errors()...)
 	}
@@ -132,4 +135,4 @@ func (c clusterState) noMemberError() error {
 	return fmt.Errorf("can't reach any etcd member:\n%w", c.failure)
 }
 
-func (conn *connection) close() { conn.cp.Close() }
+func (conn *connection) close() { conn.controllers.Close() }

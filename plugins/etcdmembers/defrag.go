@@ -72,7 +72,8 @@ func (e *executor) defragment(ctx context.Context, m etcd.Member) error {
 	waiting, cancel := context.WithTimeoutCause(ctx, recoveryTimeout, fmt.Errorf("timed out after %s", recoveryTimeout))
 	defer cancel()
 	err := kube.Wait(waiting, 200*time.Millisecond, func(ctx context.Context) error {
-		c.Etcd, c.clients = e.conn.cp.Poll(ctx)
+		poll := e.conn.controllers.Poll(ctx)
+		c.Etcd, c.clients = poll.State, poll.Clients
 		return etcd.CanDefragment(c.Etcd)
 	})
 	if ctx.Err() != nil {

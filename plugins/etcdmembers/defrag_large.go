@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // largeDatabase is the number of bytes in use from which clients notice a defragmentation. etcd copies about 50 MB per
@@ -35,31 +35,40 @@ func (o *Options) defragOutOfService(ctx context.Context) (done bool, err error)
 	began, whole := time.Now(), o.Options
 	whole.ControllersOnly = false
 	err = whole.Complete()
-	var op *operation.Operation
+	var hosts *observe.Observer
 	if err == nil {
 		whole.Cluster.Cluster.Hosts = whole.Cluster.Cluster.Controllers()
-		op, err = whole.Connect(ctx, command)
+		hosts, err = observe.Connect(ctx, &whole)
 	}
 	if err == nil {
-		defer op.Close()
-		op.LoadBalancer.TolerateFailed(ctx)
-		err = errors.Join(slices.Concat(op.Problems(), op.LoadBalancer.CheckConfigured())...)
-	}
-	if err == nil && op.LoadBalancer.RestartEffect() != "" {
-		err = errors.New("it can't change this kind of load balancer")
+		defer hosts.Close()
+		err = checkCanDrain(hosts)
 	}
 	if err != nil {
 		fmt.Fprintf(o.ErrOut, "warning: requests can fail, because the command can't drain the controllers: %v\n", err)
 		return false, ctx.Err()
 	}
-	return true, execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+	return true, execute.New(command, hosts, execute.Inputs{}).Run(ctx, execute.Command{
 		Goal: plan.OfflineDefrag{Began: began},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			return op.Settings.Report.Prompt(func() error {
+			return hosts.Settings.Report.Prompt(func() error {
 				execute.PrintConsequences(confirmer.Out, p)
 				return confirmer.Confirm(ctx, "That moves each one's clients to the others. Defragment them?", "rerun with --yes")
 			})
 		},
 		Summary: func(out io.Writer, _ plan.Plan, result step.Result) { fmt.Fprintf(out, "%s.\n", result) },
 	})
+}
+
+// checkCanDrain returns an error unless the load balancer can keep clients away from each controller.
+func checkCanDrain(hosts *observe.Observer) error {
+	cp := hosts.Scope()
+	lb := hosts.LoadBalancer(cp)
+	if err := errors.Join(slices.Concat(cp.Problems(), lb.Problems(), lb.CheckConfigured())...); err != nil {
+		return err
+	}
+	if lb.RestartEffect() != "" {
+		return errors.New("it can't change this kind of load balancer")
+	}
+	return nil
 }

@@ -69,7 +69,7 @@ func (e indentedError) Unwrap() error { return e.error }
 // Lock implements loop.Cluster.
 func (e *executor) Lock(ctx context.Context, _ plan.Stage) (_ context.Context, err error) {
 	if e.unlock == nil {
-		e.unlock, err = e.conn.cp.Lock(ctx)
+		e.unlock, err = e.conn.controllers.Lock(ctx)
 	}
 	return ctx, err
 }

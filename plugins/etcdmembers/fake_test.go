@@ -21,6 +21,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // fakeCluster has three controllers in memory: cp1 (member a1, the leader), cp2 (b2) and cp3 (c3).
@@ -84,13 +86,13 @@ func (c *fakeCluster) connect(ctx context.Context) (*connection, error) {
 		return connectAPI(ctx, m, dial)
 	}
 	conn := &connection{
-		cp: controlplane.New(c.Settings, file, connect), timeout: time.Second,
+		controllers: observe.NewControllers(c.Settings, file, connect, new(options.SSHFlags).Override), timeout: time.Second,
 		selection: c.o.Selection(),
 	}
 	if !c.noAPI {
 		conn.api, conn.chosen = c.api(), true
 	}
-	conn.cp.Inspect(ctx)
+	conn.controllers.Inspect(ctx)
 	return conn, nil
 }
 

@@ -9,12 +9,12 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the flags of the command.
 type Options struct {
-	operation.Options
+	options.Options
 	SSH      bool
 	Output   string
 	Watch    bool
@@ -24,7 +24,7 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	o := &Options{Options: operation.NewOptions(streams), SSH: true, Output: "table", Interval: 2 * time.Second}
+	o := &Options{Options: options.NewOptions(streams), SSH: true, Output: "table", Interval: 2 * time.Second}
 	o.ControllersOnly = true
 	return o
 }

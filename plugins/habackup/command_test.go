@@ -19,7 +19,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s/k0stest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -91,12 +91,12 @@ func TestSave(t *testing.T) {
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2"))
 	w.Settings.Timeout = time.Minute
 	e.Silent[1], e.Leader, e.Err = true, 0, etcd.ErrUnsafe
-	op := operationtest.New(t, w, e, nil)
+	hosts := observetest.New(t, w, e, nil)
 	path := filepath.Join(t.TempDir(), "backup.tar.gz")
 	var output strings.Builder
 	for _, to := range []string{path, standardOutput} {
 		streams, _, stdout, stderr := genericiooptions.NewTestIOStreams()
-		if err := newOptions(streams).save(t.Context(), op, to); err != nil {
+		if err := newOptions(streams).save(t.Context(), hosts.Scope(), to); err != nil {
 			t.Fatal(err)
 		}
 		if to == standardOutput && !strings.HasSuffix(stdout.String(), archive) {
@@ -120,7 +120,7 @@ func TestNoVoterIsReachable(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
 	delete(w.Hosts, "10.10.1.2")
-	err := newOptions(genericiooptions.NewTestIOStreamsDiscard()).save(t.Context(), operationtest.New(t, w, etcdtest.New(), nil), standardOutput)
+	err := newOptions(genericiooptions.NewTestIOStreamsDiscard()).save(t.Context(), observetest.New(t, w, etcdtest.New(), nil).Scope(), standardOutput)
 	for _, want := range []string{"etcd doesn't work on cp1", "connecting to root@10.10.1.2:22: no route to host"} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %s", err, want)

@@ -12,14 +12,15 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/cli-runtime/pkg/printers"
 
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // listOptions are the flags of `kubectl ha-backup list`.
 type listOptions struct {
-	operation.Options
+	options.Options
 	Output string // one of listOutputs
 }
 
@@ -36,7 +37,7 @@ To verify or restore one of them, use its name instead of a file.`,
 		Example: `  # List the backups, the oldest first
   kubectl ha-backup list -f cluster.yaml`,
 		Args: cli.NoArguments,
-		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	o.AddClusterFlags(command.Flags())
 	o.AddKubeFlags(command.Flags())
@@ -51,13 +52,14 @@ func (o *listOptions) Validate() error {
 
 // Run prints the backups. If a controller is unreachable, it prints the others, and returns an error.
 func (o *listOptions) Run(ctx context.Context) error {
-	op, err := o.Connect(ctx, commandName+" list")
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	all, err := op.ControlPlane.SavedBackups(ctx)
-	err = errors.Join(append(op.ControlPlane.Problems(), err)...)
+	defer hosts.Close()
+	cp := hosts.Scope()
+	all, err := backup.ListSaved(ctx, cp)
+	err = errors.Join(append(cp.Problems(), err)...)
 	switch {
 	case o.Output == "json":
 		return errors.Join(err, cli.PrintJSON(o.Out, all))
@@ -70,7 +72,7 @@ func (o *listOptions) Run(ctx context.Context) error {
 	return err
 }
 
-func printBackups(out io.Writer, all []controlplane.SavedBackup) error {
+func printBackups(out io.Writer, all []backup.Saved) error {
 	table := printers.GetNewTabWriter(out)
 	fmt.Fprintln(table, "NAME\tCONTROLLER\tTAKEN\tSIZE\tK0S")
 	for _, b := range all {

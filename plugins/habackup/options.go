@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"io"
 	"os"
 	"time"
 
@@ -17,7 +16,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
 )
 
 // standardOutput is the value of --output-file for standard output.
@@ -25,7 +27,7 @@ const standardOutput = backup.StandardOutput
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
+	options.Options
 	OutputFile string // empty for a name with the cluster's name and the time
 
 	now func() time.Time
@@ -36,8 +38,8 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 }
 
 // readOnlyOptions returns the defaults of commands that only need one controller, and change nothing.
-func readOnlyOptions(streams genericiooptions.IOStreams) operation.Options {
-	o := operation.NewOptions(streams)
+func readOnlyOptions(streams genericiooptions.IOStreams) options.Options {
+	o := options.NewOptions(streams)
 	o.ControllersOnly, o.Timeout = true, time.Hour
 	o.NotAwaited = func(health.Controller) bool { return true }
 	return o
@@ -68,27 +70,28 @@ func (o *Options) Run(ctx context.Context) error {
 			return err
 		}
 	}
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	if err := cli.Preflight(op.ControlPlane.CheckHosts(o.Ignored)); err != nil {
+	defer hosts.Close()
+	cp := hosts.Scope()
+	if err := cli.Preflight(preflight.Controllers(cp)); err != nil {
 		return err
 	}
-	return o.save(ctx, op, path)
+	return o.save(ctx, cp, path)
 }
 
 // save writes a backup to path. If that's standard output, the summary goes to standard error.
-func (o *Options) save(ctx context.Context, op *operation.Operation, path string) error {
-	source, problems := op.ControlPlane.BackupSource(op.Snapshot)
+func (o *Options) save(ctx context.Context, cp *controlplane.Scope, path string) error {
+	source, problems := backup.Source(cp)
 	if len(problems) > 0 {
 		return cli.Preflight(problems)
 	}
 	b := &backup.Download{
-		Cluster: op.ControlPlane.File.Cluster.Name, From: source, Path: path, Stdout: report.Unfiltered(o.Out),
+		Cluster: cp.File.Cluster.Name, From: source, Path: path, Stdout: report.Unfiltered(o.Out),
 	}
-	return read(ctx, op, b.Step("Take a backup", op.Settings), func(result step.Result) {
+	return read(ctx, &o.Options, cp.Report, commandName, b.Step("Take a backup", cp.Settings), func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut
@@ -99,17 +102,21 @@ func (o *Options) save(ctx context.Context, op *operation.Operation, path string
 
 // read runs a step that changes nothing on the hosts. It needs no plan and no lock, so it also works without a quorum,
 // and while another command runs. With --dry-run, it only prints the step.
-func read(ctx context.Context, op *operation.Operation, s step.Step, summary func(step.Result)) error {
-	if op.Options.DryRun == "client" {
+func read(ctx context.Context, o *options.Options, reporter *report.Reporter, command string, s step.Step,
+	summary func(step.Result)) error {
+	if o.DryRun == "client" {
 		planned, err := step.Plan(ctx, []step.Step{s})
 		if err != nil {
 			return err
 		}
-		return op.PrintPlanned(planned)
+		return o.PrintPlanned(command, planned)
 	}
-	result, err := step.Run(ctx, []step.Step{s}, op.Settings.Report)
-	if err != nil {
-		return err
+	result, err := step.Run(ctx, []step.Step{s}, reporter)
+	if err == nil {
+		result, err = o.Finish(reporter, result)
 	}
-	return op.Finish(result, func(_ io.Writer, result step.Result) { summary(result) })
+	if err == nil {
+		summary(result)
+	}
+	return err
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const scheduleLong = `Back up every controller regularly, and keep the backups on it.
@@ -41,7 +43,7 @@ const scheduleExample = `  # Take a backup every 12 hours on each controller, an
 
 // scheduleOptions are the flags of `kubectl ha-backup schedule`.
 type scheduleOptions struct {
-	operation.Options
+	options.Options
 	Every       time.Duration
 	Keep        int
 	CopyCommand string
@@ -50,14 +52,14 @@ type scheduleOptions struct {
 }
 
 func newSchedule(streams genericiooptions.IOStreams) *cobra.Command {
-	o := &scheduleOptions{Options: operation.NewOptions(streams), Every: 12 * time.Hour, Keep: 5}
+	o := &scheduleOptions{Options: options.NewOptions(streams), Every: 12 * time.Hour, Keep: 5}
 	command := &cobra.Command{
 		Use:     "schedule [-f FILE] [--every DURATION] [--keep N]",
 		Short:   "Back up every controller regularly",
 		Long:    scheduleLong,
 		Example: scheduleExample,
 		Args:    cli.NoArguments,
-		RunE:    func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE:    func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	o.changed = command.Flags().Changed
 	addChangeFlags(&o.Options, command.Flags())
@@ -69,7 +71,7 @@ func newSchedule(streams genericiooptions.IOStreams) *cobra.Command {
 	return command
 }
 
-func addChangeFlags(o *operation.Options, flags *pflag.FlagSet) {
+func addChangeFlags(o *options.Options, flags *pflag.FlagSet) {
 	o.ControllersOnly = true
 	o.AddFlags(flags)
 	o.AddKubeFlags(flags)
@@ -96,17 +98,17 @@ func (o *scheduleOptions) Validate() error {
 
 // Run sets up the schedule.
 func (o *scheduleOptions) Run(ctx context.Context) error {
-	op, err := o.Connect(ctx, commandName+" schedule")
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	existing, err := op.ControlPlane.BackupSchedule(ctx)
+	defer hosts.Close()
+	existing, err := backup.FindSchedule(ctx, hosts.Scope())
 	if err != nil {
 		return err
 	}
 	wanted := o.schedule(existing)
-	return execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+	return execute.New(commandName+" schedule", hosts, execute.Inputs{}).Run(ctx, execute.Command{
 		Goal: plan.Schedule{Wanted: wanted},
 		Summary: func(out io.Writer, _ plan.Plan, result step.Result) {
 			fmt.Fprintf(out, "%s.\n", result)

@@ -1,22 +1,23 @@
 package habackup
 
 import (
+	"cmp"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // The command doesn't connect to the load balancer, but still compares its address.
@@ -24,12 +25,16 @@ func TestScheduleWithoutTheLoadBalancer(t *testing.T) {
 	for address, want := range map[string]int{"10.10.4.10": cli.ExitDone, "10.10.9.9": cli.ExitRefused} {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2")
-		w.File.LoadBalancer, w.File.Cluster.Hosts = new(config.LoadBalancer), w.File.Cluster.Hosts[:1]
-		client, dynamic := kubetest.New()
-		op := operationtest.New(t, w, etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2")),
-			&kube.Cluster{Client: client, Dynamic: dynamic})
-		op.Options.ControllersOnly, op.Options.Ignored = true, &config.LoadBalancer{Address: address}
-		err := execute.New(op, execute.Inputs{}).Run(t.Context(), execute.Command{
+		o := observetest.Options(w)
+		o.ControllersOnly, o.File = true, filepath.Join(t.TempDir(), "cluster.yaml")
+		file := []byte(strings.Replace(machinetest.ClusterFile, "10.10.4.10", address, 1) + "  address: " + address + "\n")
+		if err := cmp.Or(os.WriteFile(o.File, file, 0o600), o.Complete()); err != nil {
+			t.Fatal(err)
+		}
+		o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Hosts[:1]
+		e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
+		hosts := observetest.Connect(t, o, w, controlplanetest.Connectors(w, e, controlplanetest.API()))
+		err := execute.New(commandName, hosts, execute.Inputs{}).Run(t.Context(), execute.Command{
 			Goal:    plan.Schedule{Wanted: k0s.BackupSchedule{Every: time.Hour, Keep: 1}},
 			Summary: func(io.Writer, plan.Plan, step.Result) {},
 		})

@@ -13,14 +13,15 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // unscheduleOptions are the flags of `kubectl ha-backup unschedule`.
-type unscheduleOptions struct{ operation.Options }
+type unscheduleOptions struct{ options.Options }
 
 func newUnschedule(streams genericiooptions.IOStreams) *cobra.Command {
-	o := &unscheduleOptions{operation.NewOptions(streams)}
+	o := &unscheduleOptions{options.NewOptions(streams)}
 	command := &cobra.Command{
 		Use:   "unschedule [-f FILE]",
 		Short: "Stop scheduled backups",
@@ -28,7 +29,7 @@ func newUnschedule(streams genericiooptions.IOStreams) *cobra.Command {
 		Example: `  # Remove the backup timer from each controller
   kubectl ha-backup unschedule -f cluster.yaml`,
 		Args: cli.NoArguments,
-		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	addChangeFlags(&o.Options, command.Flags())
 	return command
@@ -36,12 +37,12 @@ func newUnschedule(streams genericiooptions.IOStreams) *cobra.Command {
 
 // Run removes the schedule.
 func (o *unscheduleOptions) Run(ctx context.Context) error {
-	op, err := o.Connect(ctx, commandName+" unschedule")
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	return execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+	defer hosts.Close()
+	return execute.New(commandName+" unschedule", hosts, execute.Inputs{}).Run(ctx, execute.Command{
 		Goal: plan.Unschedule{},
 		Summary: func(out io.Writer, _ plan.Plan, result step.Result) {
 			fmt.Fprintf(out, "%s.\nExisting backups stay in %s on each controller. They contain the cluster's keys, so "+

@@ -15,7 +15,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const verifyLong = `Prove that a backup works, by starting it.
@@ -34,7 +35,7 @@ const verifyExample = `  # Verify a file
 
 // verifyOptions are the argument and the flags of `kubectl ha-backup verify`.
 type verifyOptions struct {
-	operation.Options
+	options.Options
 	Backup string
 }
 
@@ -52,7 +53,7 @@ func newVerify(streams genericiooptions.IOStreams) *cobra.Command {
 			o.Backup = args[0]
 			return nil
 		},
-		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	o.AddFlags(command.Flags())
 	o.AddKubeFlags(command.Flags())
@@ -62,17 +63,18 @@ func newVerify(streams genericiooptions.IOStreams) *cobra.Command {
 // Run verifies the backup.
 func (o *verifyOptions) Run(ctx context.Context) error {
 	stdin := backup.TakeInput(o.Backup, &o.IOStreams)
-	op, err := o.Connect(ctx, commandName+" verify")
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	file, err := backup.Open(ctx, o.Backup, stdin, op.ControlPlane)
+	defer hosts.Close()
+	cp := hosts.Scope()
+	file, err := backup.Open(ctx, o.Backup, stdin, cp)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	m, problems := chooseVerifier(ctx, op, file)
+	m, problems := chooseVerifier(ctx, cp, file)
 	if m == nil {
 		return cli.Preflight(problems)
 	}
@@ -80,14 +82,14 @@ func (o *verifyOptions) Run(ctx context.Context) error {
 		return err
 	}
 	var counts []kube.Count
-	return read(ctx, op, step.Step{
+	return read(ctx, &o.Options, cp.Report, commandName+" verify", step.Step{
 		ID: "verify-backup", Title: "Start the backup and read it", ReadOnly: true,
 		Detail: func(context.Context) ([]string, error) {
 			return []string{m.Name() + ": run etcd and an API server with a temporary copy"}, nil
 		},
 		Run: func(ctx context.Context) (err error) {
-			op.Settings.Report.Host(m.Name()).Update("starting the backup")
-			counts, err = file.Try(ctx, op.Settings, m.Machine, file.Encryption())
+			cp.Report.Host(m.Name()).Update("starting the backup")
+			counts, err = file.Try(ctx, cp.Settings, m.Machine, file.Encryption())
 			return err
 		},
 	}, func(step.Result) {
@@ -99,13 +101,13 @@ func (o *verifyOptions) Run(ctx context.Context) error {
 }
 
 // chooseVerifier returns a controller that can start the backup, or the reasons why none can. It avoids etcd's leader.
-func chooseVerifier(ctx context.Context, op *operation.Operation, file *backup.File) (*controlplane.Controller, []error) {
-	problems := op.ControlPlane.Problems()
+func chooseVerifier(ctx context.Context, cp *controlplane.Scope, file *backup.File) (*controlplane.Controller, []error) {
+	problems := cp.Problems()
 	var chosen *controlplane.Controller
-	for _, m := range op.ControlPlane.Controllers() {
+	for _, m := range cp.Controllers() {
 		var err error
 		switch {
-		case !m.BelongsToCluster():
+		case cp.Observed(m).CA == "":
 			err = errors.New("k0s has never run there: use a controller of a cluster")
 		case k0s.Older(m.Facts.K0sVersion, file.K0s):
 			err = fmt.Errorf("its k0s %s is older than the backup's %s: use another cluster", m.Facts.K0sVersion, file.K0s)
@@ -114,7 +116,7 @@ func chooseVerifier(ctx context.Context, op *operation.Operation, file *backup.F
 		}
 		if err != nil {
 			problems = append(problems, machine.Problems(m.At(err))...)
-		} else if chosen == nil || chosen.Seen.MemberID == op.Snapshot.Etcd.Leader() {
+		} else if chosen == nil || cp.Observed(chosen).MemberID == cp.State.Etcd.Leader() {
 			chosen = m
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const commandName = "kubectl ha-eject"
@@ -65,7 +65,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			o.Name = args[0]
 			return nil
 		},
-		RunE: func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	cli.AddVersion(command)
 	cli.AddHelp(command)

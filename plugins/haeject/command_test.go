@@ -12,7 +12,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -105,7 +105,7 @@ func TestComplete(t *testing.T) {
 			if err := o.Validate(); err != nil {
 				t.Fatal(err)
 			}
-			if err := o.Complete(); err != nil || o.Snapshot != c.want || !o.EditFile || o.drain != operation.NewDrainFlags() {
+			if err := o.Complete(); err != nil || o.Snapshot != c.want || !o.EditFile || o.drain != options.NewDrainFlags() {
 				t.Errorf("got %+v, %v", o, err)
 			}
 		})

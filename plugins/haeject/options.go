@@ -16,27 +16,28 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's argument and flags.
 type Options struct {
-	operation.Options
+	options.Options
 	plan.EjectOptions // Complete sets Replacement and SkipDrain
 
 	Name        string // the host's name, address or etcd member ID
 	Snapshot    string // path on this machine
 	ReplaceWith string // [USER@]HOST[:PORT]; empty for none
 
-	drain       operation.DrainFlags
+	drain       options.DrainFlags
 	replacement *config.HostEntry   // nil for none
-	entries     operation.Entries   // has the replacement, unless it's in the cluster file
+	entries     options.Entries     // has the replacement, unless it's in the cluster file
 	workers     []*config.HostEntry // in the cluster file; the command only connects to them if NODE isn't a controller
 	now         func() time.Time
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams), drain: operation.NewDrainFlags(), now: time.Now}
+	return &Options{Options: options.NewOptions(streams), drain: options.NewDrainFlags(), now: time.Now}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -111,33 +112,41 @@ func (o *Options) Validate() error {
 
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	return o.eject(ctx, op)
+	defer hosts.Close()
+	return o.eject(ctx, hosts)
 }
 
-func (o *Options) eject(ctx context.Context, op *operation.Operation) error {
-	target, err := o.findTarget(ctx, op)
+func (o *Options) eject(ctx context.Context, hosts *observe.Observer) error {
+	e := o.executor(hosts)
+	if err := e.Preflight(ctx, plan.EjectObstacles); err != nil {
+		return err
+	}
+	target, err := o.findTarget(ctx, hosts)
 	if errors.Is(err, plan.ErrNoController) && o.replacement == nil {
-		return o.finishRemoved(ctx, op, err)
+		return o.finishRemoved(ctx, e, err)
 	}
 	if err != nil {
 		return err
 	}
-	if node, found := target.NodeIn(op.Snapshot.Objects.Nodes); found {
-		op.ControlPlane.WarnOfVolumes(ctx, op.ControlPlane.Seed, node.Name)
+	if node, found := target.NodeIn(hosts.State().Objects.Nodes); found {
+		execute.WarnOfVolumes(ctx, hosts.Scope(), node.Name)
 	}
-	d := o.dialog(op, target)
-	return d.executor.Run(ctx, execute.Command{Goal: d.Eject, Confirm: d.confirm, Summary: d.summary})
+	d := o.dialog(e, target)
+	return e.Run(ctx, execute.Command{Goal: d.Eject, Confirm: d.confirm, Summary: d.summary})
 }
 
-func (o *Options) dialog(op *operation.Operation, target plan.Target) dialog {
+func (o *Options) executor(hosts *observe.Observer) *execute.Executor {
 	inputs := execute.Inputs{Entries: o.entries}
 	inputs.Removal = execute.RemovalInputs{Snapshot: o.Snapshot, Drain: o.drain.Drain}
-	return dialog{Eject: o.goal(target), op: op, executor: execute.New(op, inputs)}
+	return execute.New(commandName, hosts, inputs)
+}
+
+func (o *Options) dialog(e *execute.Executor, target plan.Target) dialog {
+	return dialog{Eject: o.goal(target), executor: e, kubeFlags: o.KubeFlags}
 }
 
 func (o *Options) goal(target plan.Target) plan.Eject {
@@ -146,8 +155,8 @@ func (o *Options) goal(target plan.Target) plan.Eject {
 
 // finishRemoved succeeds if an earlier run has removed the host. That run may have been killed before it released its
 // Lease, so this one does. For any other host, it returns the error unknown.
-func (o *Options) finishRemoved(ctx context.Context, op *operation.Operation, unknown error) error {
-	k, err := op.ControlPlane.API(ctx)
+func (o *Options) finishRemoved(ctx context.Context, e *execute.Executor, unknown error) error {
+	k, err := e.Scope().API(ctx)
 	if err != nil {
 		return err
 	}
@@ -155,6 +164,6 @@ func (o *Options) finishRemoved(ctx context.Context, op *operation.Operation, un
 		return cmp.Or(err, unknown)
 	}
 	fmt.Fprintf(o.Out, "%s is already removed.\n", o.Name)
-	op.ReleaseLeftoverLease(ctx)
+	e.ReleaseLeftoverLease(ctx)
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -255,7 +255,7 @@ func TestRemoveEntry(t *testing.T) {
 
 // The only entry can't be removed from a file, unless another one is added before.
 func TestOnlyEntryCanBeReplaced(t *testing.T) {
-	file := operation.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
+	file := options.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	file.File = filepath.Join(t.TempDir(), "cluster.yaml")
 	writeFile(t, file.File, machinetest.ClusterFile)
 	if err := file.Complete(); err != nil {

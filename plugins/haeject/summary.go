@@ -18,14 +18,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // dialog has the question and the summary of a run.
 type dialog struct {
 	plan.Eject
-	op       *operation.Operation
-	executor *execute.Executor
+	executor  *execute.Executor
+	kubeFlags *options.KubeFlags
 }
 
 // confirm prints what the command changes and the resulting strength of the control plane, and asks for confirmation.
@@ -34,17 +34,17 @@ func (d dialog) confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Pl
 	if m := d.replacement(); m != nil {
 		question = fmt.Sprintf("Replace %s with %s?", d.Target.Name, m.Name())
 	}
-	return d.op.Settings.Report.Prompt(func() error {
+	return d.executor.Scope().Report.Prompt(func() error {
 		d.describe(confirmer.Out, p)
 		return confirmer.Confirm(ctx, question, "rerun with --yes")
 	})
 }
 
 // replacement returns the new controller, or nil.
-func (d dialog) replacement() *controlplane.Controller { return d.op.ControlPlane.Find(d.Replacement) }
+func (d dialog) replacement() *controlplane.Controller { return d.executor.Scope().Find(d.Replacement) }
 
 func (d dialog) describe(out io.Writer, p plan.Plan) {
-	cp := d.op.ControlPlane
+	cp := d.executor.Scope()
 	d.printIntention(out, p)
 	execute.PrintConsequences(out, p)
 	if _, resets := plan.Find[plan.ResetTarget](p); resets {
@@ -74,7 +74,7 @@ func (d dialog) describe(out io.Writer, p plan.Plan) {
 			d.Target.Name)
 	}
 	voters := etcd.Voters(plan.After(d.executor.State(), p.Actions()...).Etcd.Members)
-	fmt.Fprintf(out, "Afterwards, the control plane has %s.\n", operation.DescribeStrength(voters, p[0].Removal.MayBeDown))
+	fmt.Fprintf(out, "Afterwards, the control plane has %s.\n", execute.DescribeStrength(voters, p[0].Removal.MayBeDown))
 }
 
 func exists(path string) bool {
@@ -84,7 +84,7 @@ func exists(path string) bool {
 
 // printIntention says which hosts leave and join, in the order of the plan.
 func (d dialog) printIntention(out io.Writer, p plan.Plan) {
-	t, place := d.Target, "the control plane at "+d.op.LoadBalancer.Config.Address
+	t, place := d.Target, "the control plane at "+d.executor.Scope().File.LoadBalancer.Address
 	var lines []string
 	switch {
 	case t.Worker:
@@ -115,7 +115,7 @@ func (d dialog) printIntention(out io.Writer, p plan.Plan) {
 // summary prints the outcome: which host was removed or replaced, how many controllers remain, what's left on the host,
 // and what to do next.
 func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
-	op, t := d.op, d.Target
+	cp, t := d.executor.Scope(), d.Target
 	fmt.Fprintf(out, "%s.\n", result)
 	if m := d.replacement(); m != nil {
 		fmt.Fprintf(out, "Replaced %s with %s.\n", t.Name, m.Name())
@@ -127,8 +127,8 @@ func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
 		return
 	}
 	last := d.executor.RemovalOutcome().Last
-	voters, _ := op.ControlPlane.MemberServers()
-	fmt.Fprintln(out, op.Outcome(len(voters), last.MayBeDown...))
+	voters, _ := cp.MemberServers()
+	fmt.Fprintln(out, execute.Outcome(cp, len(voters), last.MayBeDown...))
 	if command := d.redirectKubeconfig(); command != "" {
 		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", t.Name, command)
 	}
@@ -137,7 +137,7 @@ func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
 			d.executor.Removal.Snapshot)
 	}
 	d.printLeftovers(out)
-	fmt.Fprintf(out, "To check the remaining members, run: %s\n", op.Options.WithClusterFlags("kubectl etcd-members"))
+	fmt.Fprintf(out, "To check the remaining members, run: %s\n", cp.Selection.Suggest("kubectl etcd-members"))
 }
 
 // entry returns the settings of the target's host, or nil if none is known.
@@ -151,11 +151,11 @@ func (d dialog) entry() *config.HostEntry {
 // redirectKubeconfig returns the command that makes the user's kubeconfig use a remaining controller. It's empty if
 // that isn't necessary.
 func (d dialog) redirectKubeconfig() string {
-	lb, flags := d.op.LoadBalancer.Config, d.op.Options.KubeFlags
+	lb, flags := d.executor.Scope().File.LoadBalancer, d.kubeFlags
 	if !lb.None || flags == nil {
 		return ""
 	}
-	return flags.Redirect(d.op.ControlPlane.CA(), func(host string) bool {
+	return flags.Redirect(d.executor.State().CA(), func(host string) bool {
 		return d.Target.Listed && config.SameAddress(d.entry().Conn.Address(), host) ||
 			slices.ContainsFunc(d.Target.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), host) })
 	}, lb.APIServer())

@@ -10,25 +10,21 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // findTarget finds the controller or worker that the argument names. If its host isn't connected yet, findTarget adds
-// it to the operation. If there's none, the error is plan.ErrNoController.
-func (o *Options) findTarget(ctx context.Context, op *operation.Operation) (plan.Target, error) {
-	state := op.State(ctx)
-	if err := op.Preflight(ctx, plan.EjectObstacles(state)); err != nil {
-		return plan.Target{}, err
-	}
-	target, err := o.findController(ctx, op, state)
+// it to the state. If there's none, the error is plan.ErrNoController.
+func (o *Options) findTarget(ctx context.Context, hosts *observe.Observer) (plan.Target, error) {
+	target, err := o.findController(ctx, hosts)
 	if !errors.Is(err, plan.ErrNoController) {
 		return target, err
 	}
-	switch worker, failed := findWorker(ctx, op, o.Name, o.workers); {
+	switch worker, failed := o.findWorker(ctx, hosts); {
 	case failed != nil:
 		return worker, failed
 	case !worker.Worker:
-		return worker, o.explainUnknown(err, state)
+		return worker, o.explainUnknown(err, hosts.State())
 	case o.replacement != nil:
 		return worker, &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the "+
 			"new one with `kubectl ha-join --role=worker HOST -f FILE`", worker.Name)}
@@ -37,9 +33,9 @@ func (o *Options) findTarget(ctx context.Context, op *operation.Operation) (plan
 	}
 }
 
-func (o *Options) findController(ctx context.Context, op *operation.Operation,
-	state *health.Snapshot) (plan.Target, error) {
-	k, err := op.ControlPlane.Seed.API(ctx) // the plan may choose another seed for the command's own client
+func (o *Options) findController(ctx context.Context, hosts *observe.Observer) (plan.Target, error) {
+	state := hosts.State()
+	k, err := hosts.Scope().API(ctx)
 	if err != nil {
 		return plan.Target{}, err
 	}
@@ -50,9 +46,8 @@ func (o *Options) findController(ctx context.Context, op *operation.Operation,
 	address := plan.UnlistedAddress(state, o.Name, saved)
 	isObserved := func(c health.Controller) bool { return !c.Listed && c.Target == address.String() }
 	if address.IsValid() && !slices.ContainsFunc(state.Controllers, isObserved) {
-		op.ControlPlane.InspectUnlisted(ctx, address)
-		op.Refresh(ctx)
-		state = op.State(ctx)
+		hosts.AddController(ctx, address)
+		state = hosts.State()
 	}
 	target, err := plan.FindTarget(state, o.Name, saved, o.Replacement)
 	switch {

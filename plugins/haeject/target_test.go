@@ -18,7 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // moved gives cp2 a new hostname and address. etcd and the API still have the old ones.
@@ -47,7 +47,7 @@ func TestOldAddressOfReinstalledHostIsNotUsed(t *testing.T) {
 		w.Hosts["10.10.1.2"] = machinetest.NewConn(w.t, config.Connection{}, "stranger", "10.10.1.2")
 	})
 	target, err := w.find("cp2")
-	if connected := len(w.op.ControlPlane.Inspected()); err != nil || target.Member.ID != 0xb2 || connected != 3 {
+	if connected := len(w.hosts.Scope().Inspected()); err != nil || target.Member.ID != 0xb2 || connected != 3 {
 		t.Errorf("got %+v, %v; connected to %d hosts", target, err, connected)
 	}
 }
@@ -77,7 +77,7 @@ func TestWorkerCannotImpersonateAController(t *testing.T) {
 		if err := errors.Join(err, err2); err != nil {
 			t.Fatal(err)
 		}
-		w.op.Refresh(t.Context())
+		w.hosts.Refresh(t.Context())
 	}
 	w := newWorld(t)
 	for i, address := range []string{"10.10.0.2", "10.10.1.2", "10.10.2.2"} {
@@ -130,7 +130,7 @@ func TestEtcdMemberCannotChooseWhichHostIsReset(t *testing.T) {
 		w := newWorld(t)
 		forged := kubetest.Object("etcd.k0sproject.io/v1beta1", "EtcdMember", "w1", status)
 		_, err := w.api.Dynamic.Resource(kube.EtcdMembersResource()).Create(t.Context(), forged, metav1.CreateOptions{})
-		if w.op.Refresh(t.Context()); err == nil {
+		if w.hosts.Refresh(t.Context()); err == nil {
 			_, err = w.find(argument)
 		}
 		if cli.ExitCode(err) != cli.ExitRefused {
@@ -165,7 +165,7 @@ func TestUnlistedHostIsFoundAfterAnInterruption(t *testing.T) {
 	w.start("cp3").mustExecute("save-address")
 	w.Drop(0xc3)
 	delete(w.Hosts["10.10.2.2"].Files, "/var/lib/k0s/etcd/member/snap/db") // the reset has begun
-	w.op = operationtest.New(t, w.World, w.Cluster, w.api)
+	w.hosts = observetest.New(t, w.World, w.Cluster, w.api)
 	if _, resets := plan.Find[plan.ResetTarget](w.start("cp3").plan); !resets {
 		t.Error("the host isn't reset")
 	}
@@ -202,9 +202,9 @@ func TestRerunAfterTheLastChange(t *testing.T) {
 	w := newWorld(t)
 	w.start("cp3").mustExecute("remove-member", "delete-objects")
 	w.File.Cluster.Hosts = w.File.Cluster.Hosts[:2]
-	w.op = operationtest.New(t, w.World, w.Cluster, w.api)
+	w.hosts = observetest.New(t, w.World, w.Cluster, w.api)
 	for name, want := range map[string]error{"cp3": nil, "cp33": plan.ErrNoController} {
-		if err := w.options(name).eject(t.Context(), w.op); !errors.Is(err, want) {
+		if err := w.options(name).eject(t.Context(), w.hosts); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", name, err, want)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
-// findWorker finds a worker by the name or address of its Node, or of its entry. Its host becomes the operation's
-// only worker. If there's none, the target is zero.
-func findWorker(ctx context.Context, op *operation.Operation, argument string,
-	entries []*config.HostEntry) (plan.Target, error) {
-	nodes, err := op.ControlPlane.WorkerNodes(ctx)
+// findWorker finds a worker by the name or address of its Node, or of its entry. It adds the worker's host to
+// the state. If there's none, the target is zero.
+func (o *Options) findWorker(ctx context.Context, hosts *observe.Observer) (plan.Target, error) {
+	argument, entries := o.Name, o.workers
+	nodes, err := hosts.Scope().WorkerNodes(ctx)
 	if err != nil {
 		return plan.Target{}, err
 	}
@@ -37,40 +37,35 @@ func findWorker(ctx context.Context, op *operation.Operation, argument string,
 	case len(listed) > 1 || len(listed) == 0 && len(named) > 1:
 		return t, &cli.UsageError{Err: fmt.Errorf("%q matches several workers: use the name of the Node", argument)}
 	case len(listed) == 1:
-		host = inspect(ctx, op, listed)[0]
+		host = machine.InspectWorkers(ctx, hosts.Connect, listed, 1)[0]
 		if own := host.OwnNode(nodes); own != nil {
 			t.Node = own.Name
 		}
 	case len(named) == 1:
-		t.Node, host = named[0].Name, hostOf(ctx, op, named[0], nodes, entries)
+		t.Node, host = named[0].Name, o.hostOf(ctx, hosts, named[0], nodes)
 	default:
 		return plan.Target{}, nil
 	}
-	machine.Close(machine.Filter(op.Workers, func(m *machine.Machine) bool { return m != host })...)
-	op.Workers = []*machine.Machine{host}
-	t.Name, t.HostID, t.Listed = cmp.Or(t.Node, argument), host.Entry.Conn.ID(), slices.Contains(entries, host.Entry)
+	hosts.AddWorker(host)
+	t.Name, t.HostID, t.Listed = cmp.Or(t.Node, argument), host.ID(), slices.Contains(entries, host.Entry)
 	return t, ctx.Err()
-}
-
-func inspect(ctx context.Context, op *operation.Operation, entries []*config.HostEntry) []*machine.Machine {
-	op.InspectWorkers(ctx, entries)
-	return op.Workers
 }
 
 // hostOf connects to the host of a Node. It first tries the entries that look like it, then all others, and then the
 // Node's address. The Node can claim any address, so the host has to confirm that the Node is its own.
-func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []kube.Node,
-	entries []*config.HostEntry) *machine.Machine {
+func (o *Options) hostOf(ctx context.Context, hosts *observe.Observer, n kube.Node, nodes []kube.Node) *machine.Machine {
+	entries := o.workers
 	owns := func(m *machine.Machine) bool {
 		own := m.OwnNode(nodes)
-		return own != nil && own.Name == n.Name && (m.CA == "" || m.CA == op.ControlPlane.CA())
+		return own != nil && own.Name == n.Name && (m.KubeletCA == "" || hosts.State().Identity().HasCA(m.KubeletCA))
 	}
 	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool { return !machine.IsNodeOf(n, h) })
 	for _, candidates := range [][]*config.HostEntry{likely, entries} {
-		for _, m := range inspect(ctx, op, candidates) {
-			if owns(m) {
-				return m
-			}
+		inspected := machine.InspectWorkers(ctx, hosts.Connect, candidates, o.Parallel)
+		i := slices.IndexFunc(inspected, owns)
+		machine.Close(machine.Filter(inspected, func(m *machine.Machine) bool { return i < 0 || m != inspected[i] })...)
+		if i >= 0 {
+			return inspected[i]
 		}
 	}
 	address := n.Name
@@ -79,13 +74,8 @@ func hostOf(ctx context.Context, op *operation.Operation, n kube.Node, nodes []k
 	}
 	m := &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker,
 		Conn: config.Connection{SSH: &config.SSH{Address: address}}}}
-	m.Entry.DataDir = op.Options.DataDir
-	m.Inspect(ctx, func(ctx context.Context, _ config.Connection) (machine.Conn, error) {
-		return op.ControlPlane.ConnectUnlisted(ctx, m.Entry)
-	}, func(ctx context.Context) error {
-		m.UseServiceSettings()
-		return m.InspectWorker(ctx)
-	})
+	m.Entry.DataDir = o.DataDir
+	hosts.Controllers.InspectUnlisted(ctx, m, m.InspectWorker)
 	if m.Inspected && !owns(m) {
 		m.Inspected = false
 		m.Problem = m.At(fmt.Errorf("this address belongs to another host, %s", m.Name()))

@@ -63,7 +63,7 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 			w.w1, w.w2 = w.join(first), w.join(second)
 			c.attack(w)
 			w.register()
-			w.op.Refresh(t.Context())
+			w.hosts.Refresh(t.Context())
 			r := w.start(c.argument)
 			deletion, _ := plan.Find[plan.DeleteTargetNode](r.plan)
 			node, host := deletion.Node, ""

@@ -24,17 +24,17 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // world is a control plane of three controllers, cp1 to cp3. cp1 is the etcd leader.
 type world struct {
 	*machinetest.World
 	*etcdtest.Cluster
-	api *kube.Cluster
-	op  *operation.Operation
-	t   *testing.T
+	api   *kube.Cluster
+	hosts *observe.Observer
+	t     *testing.T
 
 	workers []*config.HostEntry
 }
@@ -62,8 +62,8 @@ func newWorldOf(t *testing.T, file string, change ...func(w *world)) *world {
 		f(w)
 	}
 	w.workers, w.File.Cluster.Hosts = w.File.Cluster.Workers(), w.File.Cluster.Controllers()
-	w.op = operationtest.New(t, w.World, w.Cluster, w.api)
-	w.op.LoadBalancer.Hosts = nil // the end-to-end tests cover HAProxy
+	w.hosts = observetest.New(t, w.World, w.Cluster, w.api)
+	w.hosts.Balancers.Hosts = nil // the end-to-end tests cover HAProxy
 	return w
 }
 
@@ -80,13 +80,13 @@ func (w *world) options(args ...string) *Options {
 		o.replacement = w.File.Cluster.Find(o.ReplaceWith)
 		o.Replacement = o.replacement.Conn.ID()
 	}
-	w.op.Options.EditFile = o.EditFile
+	w.hosts.Options.EditFile = o.EditFile
 	return o
 }
 
 // find returns the target of a command line, or the command's error.
 func (w *world) find(args ...string) (plan.Target, error) {
-	return w.options(args...).findTarget(w.t.Context(), w.op)
+	return w.options(args...).findTarget(w.t.Context(), w.hosts)
 }
 
 // run is a command that has made its plan.
@@ -105,11 +105,11 @@ func (w *world) start(args ...string) run {
 
 func (w *world) startWith(o *Options) run {
 	w.t.Helper()
-	target, err := o.findTarget(w.t.Context(), w.op)
+	target, err := o.findTarget(w.t.Context(), w.hosts)
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	r := run{dialog: o.dialog(w.op, target), t: w.t}
+	r := run{dialog: o.dialog(o.executor(w.hosts), target), t: w.t}
 	r.plan, r.refusal = loop.Plan(w.t.Context(), r.executor, r.Eject)
 	return r
 }

@@ -7,7 +7,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const commandName = "kubectl ha-init"
@@ -45,7 +45,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		Example:       example,
 		SilenceErrors: true,
 		Args:          cli.NoArguments,
-		RunE:          func(command *cobra.Command, _ []string) error { return operation.Execute(command, o) },
+		RunE:          func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	cli.AddVersion(command)
 	cli.AddHelp(command)

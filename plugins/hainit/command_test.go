@@ -15,9 +15,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -152,9 +151,8 @@ func TestSummary(t *testing.T) {
 		c.change(&changed)
 		all.WriteString("# " + c.title + "\n")
 		w := machinetest.New(t, clusterFile)
-		op := operation.New(&changed.Options, commandName, w.Settings, controlplane.Connectors{Host: w.Connect})
-		op.Inspect(t.Context())
-		changed.summary(&all, op, c.result)
+		w.File, w.Settings.Selection = changed.Cluster, changed.Selection()
+		changed.summary(&all, observetest.New(t, w, nil, nil).Scope(), c.result)
 	}
 	golden.Compare(t, "summary", all.String())
 }

@@ -13,20 +13,22 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
+	options.Options
 	AdoptHAProxy    bool   // manage existing HAProxy sections without asking
 	WriteKubeconfig string // path of the kubeconfig to write; empty for none
 	MergeKubeconfig bool   // add the cluster to the user's kubeconfig instead
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams), WriteKubeconfig: operation.DefaultKubeconfig}
+	return &Options{Options: options.NewOptions(streams), WriteKubeconfig: options.DefaultKubeconfig}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -53,17 +55,18 @@ func (o *Options) Validate() error {
 func (o *Options) Run(ctx context.Context) error {
 	k := o.kubeconfig()
 	o.Kubeconfigs = []string{k.Path}
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	return execute.New(op, execute.Inputs{Kubeconfig: k, AdoptHAProxy: o.AdoptHAProxy}).Run(ctx, execute.Command{
+	defer hosts.Close()
+	e := execute.New(commandName, hosts, execute.Inputs{Kubeconfig: k, AdoptHAProxy: o.AdoptHAProxy})
+	return e.Run(ctx, execute.Command{
 		Goal: plan.Init{},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			return op.Settings.Report.Prompt(func() error { return confirmRestart(ctx, confirmer, p) })
+			return hosts.Settings.Report.Prompt(func() error { return confirmRestart(ctx, confirmer, p) })
 		},
-		Summary: func(out io.Writer, _ plan.Plan, result step.Result) { o.summary(out, op, result) },
+		Summary: func(out io.Writer, _ plan.Plan, result step.Result) { o.summary(out, e.Scope(), result) },
 	})
 }
 
@@ -77,12 +80,12 @@ func confirmRestart(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) 
 }
 
 // summary prints the outcome and what to do next.
-func (o *Options) summary(out io.Writer, op *operation.Operation, result step.Result) {
+func (o *Options) summary(out io.Writer, cp *controlplane.Scope, result step.Result) {
 	fmt.Fprintf(out, "%s.\n", result)
-	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
-	if op.LoadBalancer.Config.None && result.Changed > 0 {
+	fmt.Fprintln(out, execute.Outcome(cp, cp.Voters()))
+	if cp.File.LoadBalancer.None && result.Changed > 0 {
 		fmt.Fprintf(out, "There's no load balancer, so kubectl depends on the controller %s. To change that, disable\n"+
-			"nodeLocalLoadBalancing in the cluster file, and run this command with --lb HOST.\n", op.LoadBalancer.Config.Address)
+			"nodeLocalLoadBalancing in the cluster file, and run this command with --lb HOST.\n", cp.File.LoadBalancer.Address)
 	}
 	if flags := o.kubectlFlags(); flags != "" && result.Changed > 0 {
 		fmt.Fprintf(out, "To see its nodes, run: kubectl %s get nodes\n", flags)

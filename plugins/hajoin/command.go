@@ -8,7 +8,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const commandName = "kubectl ha-join"
@@ -53,7 +53,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		SilenceErrors: true,
 		RunE: func(command *cobra.Command, args []string) error {
 			o.Targets = args
-			return operation.Execute(command, o)
+			return options.Execute(command, o)
 		},
 	}
 	cli.AddVersion(command)

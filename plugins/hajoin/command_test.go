@@ -15,7 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -151,10 +151,10 @@ func TestComplete(t *testing.T) {
 }
 
 func TestSummary(t *testing.T) {
-	op := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	op.Options.File = "cluster.yaml"
+	hosts := observetest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
+	hosts.Options.File, hosts.Settings.Selection.File = "cluster.yaml", "cluster.yaml"
 	p := plan.Plan{{Actions: []plan.Action{plan.JoinControllers{On: plan.On{Hosts: []plan.Host{{Name: "cp3"}}}}}}}
 	var out bytes.Buffer
-	summary(&out, op, p, step.Result{Changed: 1, Elapsed: 12 * time.Second})
+	(&Options{Options: *hosts.Options}).summary(&out, hosts.Scope(), p, step.Result{Changed: 1, Elapsed: 12 * time.Second})
 	golden.Compare(t, "summary", out.String())
 }

@@ -14,25 +14,27 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // Options are the command's arguments and flags.
 type Options struct {
-	operation.Options
+	options.Options
 
 	Targets []string // [USER@]HOST[:PORT]; if empty, all hosts in the file join that haven't yet
 	Role    string   // of hosts that aren't in the file; if empty, they get the first controller's role
 
-	growth  operation.Growth  // set by Complete
-	entries operation.Entries // set by Complete
+	growth  options.Growth  // set by Complete
+	entries options.Entries // set by Complete
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams)}
+	return &Options{Options: options.NewOptions(streams)}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -80,35 +82,36 @@ func (o *Options) Complete() error {
 
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
+	defer hosts.Close()
 	var goal plan.Join
 	for _, h := range o.growth.Wanted {
 		goal.Hosts = append(goal.Hosts, h.Conn.ID())
 	}
-	return execute.New(op, execute.Inputs{Entries: o.entries}).Run(ctx, execute.Command{
+	e := execute.New(commandName, hosts, execute.Inputs{Entries: o.entries})
+	return e.Run(ctx, execute.Command{
 		Goal:    goal,
-		Summary: func(out io.Writer, p plan.Plan, result step.Result) { summary(out, op, p, result) },
+		Summary: func(out io.Writer, p plan.Plan, result step.Result) { o.summary(out, e.Scope(), p, result) },
 	})
 }
 
 // summary prints the outcome, and what to do next.
-func summary(out io.Writer, op *operation.Operation, p plan.Plan, result step.Result) {
+func (o *Options) summary(out io.Writer, cp *controlplane.Scope, p plan.Plan, result step.Result) {
 	fmt.Fprintf(out, "%s.\n", result)
 	controllers, _ := plan.Find[plan.JoinControllers](p)
 	names := plan.Names(controllers.Hosts)
-	for _, m := range machine.FilterNew(op.Workers) {
+	for _, m := range machine.FilterNew(cp.Workers()) {
 		names = append(names, m.Name())
 	}
 	if len(names) > 0 {
 		fmt.Fprintf(out, "Added %s.\n", strings.Join(names, ", "))
 	}
-	fmt.Fprintln(out, op.Outcome(op.ControlPlane.Voters()))
-	if op.LoadBalancer.Config.Syncer.Enabled && len(syncerinstall.NewPodWorkers(op.Hosts())) > 0 {
-		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n", op.Options.WithClusterFlags("kubectl ha-init"))
+	fmt.Fprintln(out, execute.Outcome(cp, cp.Voters()))
+	if cp.File.LoadBalancer.Syncer.Enabled && len(syncerinstall.NewPodWorkers(cp.Hosts())) > 0 {
+		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n", o.WithClusterFlags("kubectl ha-init"))
 	}
-	fmt.Fprintf(out, "To check the cluster, run: %s\n", op.Options.WithClusterFlags("kubectl ha-status"))
+	fmt.Fprintf(out, "To check the cluster, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -31,8 +31,8 @@ func TestHelp(t *testing.T) {
 	golden.Compare(t, "help", out.String())
 }
 
-// lostQuorum returns the state in which only cp1 survives, with its operation and the plan of its recovery.
-func lostQuorum(t *testing.T) (*operation.Operation, *health.Snapshot, plan.Plan) {
+// lostQuorum returns the state in which only cp1 survives, with its hosts and the plan of its recovery.
+func lostQuorum(t *testing.T) (*observe.Observer, *health.Snapshot, plan.Plan) {
 	t.Helper()
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
@@ -40,9 +40,9 @@ func lostQuorum(t *testing.T) (*operation.Operation, *health.Snapshot, plan.Plan
 	w.PowerOff("10.10.2.2")
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2"))
 	e.Leader = 0
-	op := operationtest.New(t, w, e, nil)
-	state := op.State(t.Context())
-	return op, state, plan.Make(state, plan.Recover{})
+	hosts := observetest.New(t, w, e, nil)
+	state := hosts.State()
+	return hosts, state, plan.Make(state, plan.Recover{})
 }
 
 // TestConfirm checks that --yes doesn't confirm that unreachable controllers are powered off.
@@ -59,9 +59,9 @@ func TestConfirm(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
-			op, state, p := lostQuorum(t)
+			hosts, _, p := lostQuorum(t)
 			confirmer := &cli.Confirmer{In: lineByLine(c.typed), Out: &out, Terminal: true, Yes: true}
-			err := confirm(t.Context(), confirmer, p, describe(t.Context(), op.ControlPlane, state, time.Now()), c.poweredOff)
+			err := confirm(t.Context(), confirmer, p, describe(t.Context(), hosts.Scope(), time.Now()), c.poweredOff)
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 				t.Errorf("got %v, want %q", err, c.want)
 			}
@@ -87,8 +87,8 @@ func (t *terminal) Read(p []byte) (int, error) {
 }
 
 func TestSummary(t *testing.T) {
-	op, state, p := lostQuorum(t)
-	o := &Options{Options: *op.Options}
+	hosts, state, p := lostQuorum(t)
+	o := &Options{Options: *hosts.Options}
 	o.File = "cluster.yaml"
 	var out bytes.Buffer
 	printKept(&out, map[string][]string{"cp1": {k0s.KeptDataPath(time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC))}})
@@ -100,12 +100,12 @@ func TestSummary(t *testing.T) {
 func TestYesDoesNotReplaceACluster(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.ControlPlane("10.10.0.2")
-	op := operationtest.New(t, w, etcdtest.New(), nil)
-	o := &Options{Options: *op.Options}
-	p := plan.Make(op.State(t.Context()), plan.Restore{Backup: plan.Backup{CA: op.ControlPlane.CA()}})
+	hosts := observetest.New(t, w, etcdtest.New(), nil)
+	o := &Options{Options: *hosts.Options}
+	p := plan.Make(hosts.State(), plan.Restore{Backup: plan.Backup{CA: hosts.State().CA()}})
 	for typed, want := range map[string]int{"y": cli.ExitRefused, "": cli.ExitRefused, w.File.Cluster.Name: cli.ExitDone} {
 		confirmer := &cli.Confirmer{In: lineByLine(typed + "\n"), Out: io.Discard, Terminal: typed != "", Yes: true}
-		if err := o.confirmRestore(t.Context(), confirmer, p); cli.ExitCode(err) != want {
+		if err := o.confirmRestore(t.Context(), confirmer, p, "10.10.4.10"); cli.ExitCode(err) != want {
 			t.Errorf("%q: got %v", typed, err)
 		}
 	}

@@ -14,12 +14,12 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
+	options.Options
 	PoweredOff []string // unreachable controllers that the user has already confirmed
 	FromBackup string   // a file, the name of a backup, or -; empty to use a controller's data
 
@@ -30,7 +30,7 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams), now: time.Now}
+	return &Options{Options: options.NewOptions(streams), now: time.Now}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {

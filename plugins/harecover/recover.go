@@ -20,39 +20,42 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // recover makes the control plane work again with one controller, and adds the other reachable ones.
 func (o *Options) recover(ctx context.Context) error {
 	o.ConnectTimeout = o.RequestTimeout
 	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers() // a recovery doesn't work on workers
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	cp, e := op.ControlPlane, execute.New(op, execute.Inputs{})
+	defer hosts.Close()
+	e := execute.New(commandName, hosts, execute.Inputs{})
 	var before *health.Snapshot
 	err = e.Run(ctx, execute.Command{
 		Goal: plan.Recover{Began: o.now()},
 		Warn: func(ctx context.Context, p plan.Plan) {
 			reset, _ := plan.Find[plan.ResetControllers](p)
-			cp.WarnOfVolumes(ctx, cp.Seed, machine.KubeletNames(controlplane.Machines(e.Controllers(reset.Hosts)))...)
+			cp := e.Scope()
+			execute.WarnOfVolumes(ctx, cp, machine.KubeletNames(controlplane.Machines(cp.FindAll(reset.Hosts)))...)
 		},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
 			before = e.State()
-			findings := describe(ctx, cp, before, o.now())
-			return op.Settings.Report.Prompt(func() error { return confirm(ctx, confirmer, p, findings, o.PoweredOff) })
+			findings := describe(ctx, e.Scope(), o.now())
+			return hosts.Settings.Report.Prompt(func() error { return confirm(ctx, confirmer, p, findings, o.PoweredOff) })
 		},
 		Summary: func(out io.Writer, p plan.Plan, result step.Result) {
 			if p == nil || before == nil {
 				fmt.Fprintln(out, "etcd has its quorum, so there's nothing to recover. Nothing changed.")
-				cli.PrintFindings(out, health.Diagnose(op.Snapshot).Findings, report.NewPainter(out))
+				cli.PrintFindings(out, health.Diagnose(e.State()).Findings, report.NewPainter(out))
 				return
 			}
 			fmt.Fprintf(out, "%s.\n", result)
 			fmt.Fprintf(out, "The control plane works again, with the data of %s.\n", p[0].Scope.Seed.Name)
-			fmt.Fprintln(out, op.Outcome(cp.Voters()))
+			cp := e.Scope()
+			fmt.Fprintln(out, execute.Outcome(cp, cp.Voters()))
 			printKept(out, keptData(ctx, cp.Controllers()))
 			o.printLeftovers(out, p, before)
 		},
@@ -71,7 +74,8 @@ func takesOver(p plan.Plan) bool {
 }
 
 // describe returns a line for each controller. It asks the members that respond how old their data is.
-func describe(ctx context.Context, cp *controlplane.ControlPlane, s *health.Snapshot, now time.Time) []string {
+func describe(ctx context.Context, cp *controlplane.Scope, now time.Time) []string {
+	s := cp.State
 	var lines []string
 	for _, c := range plan.Candidates(s) {
 		text := map[plan.Data]string{

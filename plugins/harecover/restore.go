@@ -20,8 +20,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // restore makes the cluster serve the data of a backup.
@@ -32,41 +33,42 @@ func (o *Options) restore(ctx context.Context) error {
 	stdin := backup.TakeInput(o.FromBackup, &o.IOStreams)
 	// A broken control plane is the usual reason for a restore. Only the restored one is worth waiting for.
 	o.NotAwaited = func(c health.Controller) bool { return c.Checkpoint == nil || c.Checkpoint.Backup == nil }
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	cp := op.ControlPlane
+	defer hosts.Close()
+	cp := hosts.Scope()
 	file, err := backup.Open(ctx, o.FromBackup, stdin, cp)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 
-	nodesBefore := op.Snapshot.Objects.Nodes
-	e := execute.New(op, execute.Inputs{Backup: file, KeepVersion: o.KeepVersion})
+	nodesBefore := cp.State.Objects.Nodes
+	e := execute.New(commandName, hosts, execute.Inputs{Backup: file, KeepVersion: o.KeepVersion})
 	return e.Run(ctx, execute.Command{
 		Goal: plan.Restore{Began: o.now(), PoweredOff: o.PoweredOff, Backup: plan.Backup{
 			CA: file.Fingerprint, Snapshot: file.Snapshot.SHA256, Origin: file.Origin(),
-			NewAddress: !config.SameAddress(file.Address(), o.Cluster.LoadBalancer.Address),
+			NewAddress: !config.SameAddress(file.Address(), cp.File.LoadBalancer.Address),
 		}},
-		Warn: func(_ context.Context, p plan.Plan) { warnOfDynamicConfig(cp, file, p) },
+		Warn: func(_ context.Context, p plan.Plan) { warnOfDynamicConfig(e.Scope(), file, p) },
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			counts, err := compare(ctx, op, e, p)
+			counts, err := compare(ctx, e, p)
 			if err != nil {
 				return err
 			}
-			return op.Settings.Report.Prompt(func() error {
+			return cp.Report.Prompt(func() error {
 				announce(confirmer.Out, file, counts, e.DescribeRestore(p), p)
-				return o.confirmRestore(ctx, confirmer, p)
+				return o.confirmRestore(ctx, confirmer, p, e.Scope().File.LoadBalancer.Address)
 			})
 		},
 		Summary: func(out io.Writer, _ plan.Plan, result step.Result) {
-			fmt.Fprintf(out, "%s.\n%s\n", result, op.Outcome(cp.Voters()))
+			cp := e.Scope()
+			fmt.Fprintf(out, "%s.\n%s\n", result, execute.Outcome(cp, cp.Voters()))
 			_, version := e.RestoredSettings()
-			o.printRestored(out, file, version, unknownNodes(nodesBefore, e.State().Objects.Nodes, op.Hosts()))
-			fmt.Fprint(out, cp.RollbackHint(ctx, controlplane.BeforeRestore, o.WithClusterFlags(commandName)))
+			o.printRestored(out, file, version, unknownNodes(nodesBefore, e.State().Objects.Nodes, cp.Hosts()))
+			fmt.Fprint(out, backup.RollbackHint(ctx, cp, backup.BeforeRestore, o.WithClusterFlags(commandName)))
 			printKept(out, keptData(ctx, cp.Controllers()))
 		},
 	})
@@ -85,8 +87,8 @@ func continues(p plan.Plan) bool {
 }
 
 // warnOfDynamicConfig warns if k0s may uninstall Helm releases after the restore, although they're in the backup.
-func warnOfDynamicConfig(cp *controlplane.ControlPlane, file *backup.File, p plan.Plan) {
-	if file.K0s == "" && !continues(p) && len(cp.KeptFlags()) == 0 {
+func warnOfDynamicConfig(cp *controlplane.Scope, file *backup.File, p plan.Plan) {
+	if file.K0s == "" && !continues(p) && len(k0sconfig.KeptFlags(cp)) == 0 {
 		cp.Report.Warn("the backup doesn't say whether its cluster had dynamic configuration: if so, first set " +
 			"spec.k0s.dynamicConfig, or k0s uninstalls the Helm releases that the backup's k0s.yaml lacks")
 	}
@@ -94,21 +96,22 @@ func warnOfDynamicConfig(cp *controlplane.ControlPlane, file *backup.File, p pla
 
 // compare starts the backup beside the running control plane, and returns the inventories of both. The result is empty
 // if that isn't possible. A broken control plane says nothing about the backup, because its binaries may be the cause.
-func compare(ctx context.Context, op *operation.Operation, e *execute.Executor, p plan.Plan) ([][]kube.Count, error) {
-	m, file := op.ControlPlane.Seed, e.Backup
-	if !replacesData(p) || !m.Seen.Serving() || k0s.Older(m.Facts.K0sVersion, file.K0s) {
+func compare(ctx context.Context, e *execute.Executor, p plan.Plan) ([][]kube.Count, error) {
+	cp, file := e.Scope(), e.Backup
+	m := cp.Seed
+	if !replacesData(p) || !cp.Observed(m).Serving() || k0s.Older(m.Facts.K0sVersion, file.K0s) {
 		return nil, nil
 	}
-	op.Settings.Report.Info(fmt.Sprintf("verifying the backup of %s from %s on %s", file.Address(),
+	cp.Report.Info(fmt.Sprintf("verifying the backup of %s from %s on %s", file.Address(),
 		file.Taken.Local().Format(time.DateTime), m.Name()))
 	settings, _ := e.RestoredSettings()
 	encryption := file.Encryption()
 	if path := settings.EncryptionConfig(); encryption == nil && path != "" { // then the host's own stays
 		encryption, _ = m.Conn.ReadFile(ctx, path) // without it, the Secrets are unreadable
 	}
-	then, err := file.Try(ctx, op.Settings, m.Machine, encryption)
+	then, err := file.Try(ctx, cp.Settings, m.Machine, encryption)
 	if errors.Is(err, k0s.ErrNoRoom) {
-		op.Settings.Report.Warn(fmt.Sprintf("the backup isn't verified: %v", err))
+		cp.Report.Warn(fmt.Sprintf("the backup isn't verified: %v", err))
 		return nil, nil
 	}
 	if err != nil {
@@ -140,9 +143,9 @@ func announce(out io.Writer, file *backup.File, counts [][]kube.Count, changes [
 }
 
 // confirmRestore asks for confirmation. To replace a cluster's data, the user has to type its name.
-func (o *Options) confirmRestore(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
+func (o *Options) confirmRestore(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan, address string) error {
 	name := o.Cluster.Cluster.Name
-	fmt.Fprintf(confirmer.Out, "The control plane at %s will serve this data.\n", o.Cluster.LoadBalancer.Address)
+	fmt.Fprintf(confirmer.Out, "The control plane at %s will serve this data.\n", address)
 	switch {
 	case o.ReplaceCluster != "": // restore has compared it
 		return nil

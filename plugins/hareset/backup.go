@@ -17,7 +17,7 @@ import (
 )
 
 // findBackups finds out which backups exist on the controllers, and in the current directory.
-func findBackups(ctx context.Context, cp *controlplane.ControlPlane) (plan.Backups, error) {
+func findBackups(ctx context.Context, cp *controlplane.Scope) (plan.Backups, error) {
 	var onHosts atomic.Bool
 	err := machine.Each(ctx, cp.Controllers(), cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		copies, err := m.K0s.Copies(ctx)
@@ -56,7 +56,7 @@ func backupNames(cluster string, files []string) (earlier []string, next string)
 }
 
 // findEarlier returns the first of the files that's an intact backup of this cluster.
-func findEarlier(ctx context.Context, cp *controlplane.ControlPlane, files []string) plan.EarlierBackup {
+func findEarlier(ctx context.Context, cp *controlplane.Scope, files []string) plan.EarlierBackup {
 	for _, name := range files {
 		file, err := backup.Open(ctx, name, nil, cp)
 		if err != nil {
@@ -64,7 +64,7 @@ func findEarlier(ctx context.Context, cp *controlplane.ControlPlane, files []str
 			continue
 		}
 		file.Close()
-		if !cp.Existed() || cp.HasCA(file.Fingerprint) {
+		if id := cp.State.Identity(); !id.Exists() || id.HasCA(file.Fingerprint) {
 			return plan.EarlierBackup{Path: name, CA: file.Fingerprint, Taken: file.Taken}
 		}
 	}

@@ -16,18 +16,19 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
+	options.Options
 	DeleteCluster string // the cluster's name, if the user has already confirmed
 	SkipBackup    bool
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	o := &Options{Options: operation.NewOptions(streams)}
+	o := &Options{Options: options.NewOptions(streams)}
 	o.NotAwaited = func(health.Controller) bool { return true } // the cluster needn't be healthy
 	return o
 }
@@ -44,25 +45,25 @@ func (o *Options) Run(ctx context.Context) error {
 	if err := o.CheckConfirmed("--delete-cluster", o.DeleteCluster); err != nil {
 		return err
 	}
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
-	return o.reset(ctx, op)
+	defer hosts.Close()
+	return o.reset(ctx, hosts)
 }
 
-// reset deletes the cluster on the hosts of an operation.
-func (o *Options) reset(ctx context.Context, op *operation.Operation) error {
-	backups, err := findBackups(ctx, op.ControlPlane)
+// reset deletes the cluster on the observed hosts.
+func (o *Options) reset(ctx context.Context, hosts *observe.Observer) error {
+	backups, err := findBackups(ctx, hosts.Scope())
 	if err != nil {
-		return op.Preflight(ctx, machine.Problems(err))
+		return cli.Preflight(machine.Problems(err))
 	}
 	var confirmed bool
-	err = execute.New(op, execute.Inputs{}).Run(ctx, execute.Command{
+	err = execute.New(commandName, hosts, execute.Inputs{}).Run(ctx, execute.Command{
 		Goal: plan.Reset{Began: time.Now(), SkipBackup: o.SkipBackup, Backups: backups},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			err := o.confirm(ctx, op, confirmer, p)
+			err := o.confirm(ctx, hosts, confirmer, p)
 			confirmed = err == nil
 			return err
 		},
@@ -79,13 +80,14 @@ func (o *Options) reset(ctx context.Context, op *operation.Operation) error {
 }
 
 // confirm makes the user type the cluster's name, unless it's in --delete-cluster.
-func (o *Options) confirm(ctx context.Context, op *operation.Operation, confirmer *cli.Confirmer, p plan.Plan) error {
+func (o *Options) confirm(ctx context.Context, hosts *observe.Observer, confirmer *cli.Confirmer, p plan.Plan) error {
 	if o.DeleteCluster != "" {
 		return nil
 	}
 	name := o.Cluster.Cluster.Name
-	return op.Settings.Report.Prompt(func() error {
-		announce(confirmer.Out, op, p)
+	return hosts.Settings.Report.Prompt(func() error {
+		cp := hosts.Scope()
+		announce(confirmer.Out, cp, hosts.LoadBalancer(cp), p)
 		return confirmer.ConfirmName(ctx, fmt.Sprintf("Type %s to delete this cluster:", name), name,
 			"rerun with --delete-cluster="+shell.Word(name))
 	})

@@ -22,8 +22,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
@@ -65,30 +65,30 @@ func (w *world) configure(name, ca string, servers ...string) {
 	files[haproxy.DefaultConfigPath] = string(haproxy.Render(spec.WithDefaults(), haproxy.NewSlots(list, 1)))
 }
 
-func (w *world) connect(t *testing.T) *operation.Operation {
+func (w *world) connect(t *testing.T) *observe.Observer {
 	t.Helper()
 	client, dynamic := kubetest.New()
-	return operationtest.New(t, w.World, w.etcd, &kube.Cluster{Client: client, Dynamic: dynamic})
+	return observetest.New(t, w.World, w.etcd, &kube.Cluster{Client: client, Dynamic: dynamic})
 }
 
 // makePlan returns the checked plan, or the problems that prevent it.
-func makePlan(t *testing.T, op *operation.Operation) (plan.Plan, []error) {
+func makePlan(t *testing.T, hosts *observe.Observer) (plan.Plan, []error) {
 	t.Helper()
-	backups, err := findBackups(t.Context(), op.ControlPlane)
+	backups, err := findBackups(t.Context(), hosts.Scope())
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := loop.Plan(t.Context(), execute.New(op, execute.Inputs{}), plan.Reset{Began: time.Now(), Backups: backups})
+	p, err := loop.Plan(t.Context(), execute.New(commandName, hosts, execute.Inputs{}), plan.Reset{Began: time.Now(), Backups: backups})
 	if refused, found := errors.AsType[*cli.RefusedError](err); found {
 		return p, refused.Err.(interface{ Unwrap() []error }).Unwrap()
 	}
 	return p, machine.Problems(err)
 }
 
-// options returns the command's flags for an operation.
-func options(op *operation.Operation) *Options {
-	op.Options.File = "cluster.yaml"
-	return &Options{Options: *op.Options}
+// optionsOf returns the command's flags for the hosts.
+func optionsOf(hosts *observe.Observer) *Options {
+	hosts.Options.File = "cluster.yaml"
+	return &Options{Options: *hosts.Options}
 }
 
 func TestPlanRefusesOtherClusters(t *testing.T) {
@@ -179,10 +179,10 @@ func TestUnreachableHostsAreNamed(t *testing.T) {
 	for _, address := range []string{cp3, w1, lb1} {
 		delete(w.Hosts, address)
 	}
-	op := w.connect(t)
-	o := options(op)
+	hosts := w.connect(t)
+	o := optionsOf(hosts)
 	o.DeleteCluster, o.SkipBackup = "prod", true
-	err := o.reset(t.Context(), op)
+	err := o.reset(t.Context(), hosts)
 	if cli.ExitCode(err) != cli.ExitRetry || !strings.Contains(w.Hosts[cp1].Did(), "stop") {
 		t.Fatalf("got %v, after %s", err, w.Hosts[cp1].Did())
 	}
@@ -195,25 +195,25 @@ func TestUnreachableHostsAreNamed(t *testing.T) {
 
 func TestNothingChangesWithoutTheName(t *testing.T) {
 	w := newWorld(t)
-	op := w.connect(t)
-	op.Options.Yes = true
-	o := options(op)
+	hosts := w.connect(t)
+	hosts.Options.Yes = true
+	o := optionsOf(hosts)
 	o.SkipBackup = true
-	err := o.reset(t.Context(), op)
+	err := o.reset(t.Context(), hosts)
 	if cli.ExitCode(err) != cli.ExitRefused || strings.Contains(w.Hosts[cp1].Did(), "stop") {
 		t.Errorf("got %v, after %s", err, w.Hosts[cp1].Did())
 	}
 }
 
 // saveFile writes a changed cluster file to the ConfigMap.
-func saveFile(t *testing.T, op *operation.Operation, from, to string) {
+func saveFile(t *testing.T, hosts *observe.Observer, from, to string) {
 	t.Helper()
 	file := machinetest.New(t, strings.Replace(machinetest.ClusterFile, from, to, 1)).File
 	text, err := config.Write(file.Portable(file.Cluster.Controllers(), ""))
 	if err != nil {
 		t.Fatal(err)
 	}
-	k, err := op.ControlPlane.API(t.Context())
+	k, err := hosts.Scope().API(t.Context())
 	if err == nil {
 		err = k.WriteConfigMap(t.Context(), kube.ConfigMap{File: string(text)})
 	}
@@ -223,15 +223,15 @@ func saveFile(t *testing.T, op *operation.Operation, from, to string) {
 }
 
 func TestPlanReadsTheConfigMap(t *testing.T) {
-	op := newWorld(t).connect(t)
-	saveFile(t, op, "name: prod", "name: test")
-	_, problems := makePlan(t, op)
+	hosts := newWorld(t).connect(t)
+	saveFile(t, hosts, "name: prod", "name: test")
+	_, problems := makePlan(t, hosts)
 	machinetest.ExpectProblems(t, problems, `belongs to the cluster "test"`)
 
 	w := newWorld(t)
-	op = w.connect(t)
-	saveFile(t, op, lb1, "10.10.4.11")
-	_, problems = makePlan(t, op)
+	hosts = w.connect(t)
+	saveFile(t, hosts, lb1, "10.10.4.11")
+	_, problems = makePlan(t, hosts)
 	machinetest.ExpectProblems(t, problems)
 	if said := w.Said(); !strings.Contains(said, "(10.10.4.11)") {
 		t.Errorf("got %q", said)
@@ -239,10 +239,10 @@ func TestPlanReadsTheConfigMap(t *testing.T) {
 }
 
 func TestOutput(t *testing.T) {
-	op := newWorld(t).connect(t)
-	p, _ := makePlan(t, op)
+	hosts := newWorld(t).connect(t)
+	p, _ := makePlan(t, hosts)
 	var out bytes.Buffer
-	announce(&out, op, p)
-	options(op).summary(&out, p, step.Result{Changed: 1, Elapsed: time.Second})
+	announce(&out, hosts.Scope(), hosts.Balancers, p)
+	optionsOf(hosts).summary(&out, p, step.Result{Changed: 1, Elapsed: time.Second})
 	golden.Compare(t, "output", out.String())
 }

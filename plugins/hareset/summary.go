@@ -10,16 +10,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 )
 
 // announce says what the user is about to confirm.
-func announce(out io.Writer, op *operation.Operation, p plan.Plan) {
-	lb := op.LoadBalancer
-	fmt.Fprintf(out, "This deletes the cluster %s at %s:\n", op.ControlPlane.File.Cluster.Name, lb.Config.Address)
+func announce(out io.Writer, cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, p plan.Plan) {
+	fmt.Fprintf(out, "This deletes the cluster %s at %s:\n", cp.File.Cluster.Name, lb.Config.Address)
 	controllers, _ := plan.Find[plan.WipeControllers](p)
 	workers, _ := plan.Find[plan.WipeWorkers](p)
-	for _, m := range op.Hosts() {
+	for _, m := range cp.Hosts() {
 		what := "what's left of k0s, and its backups"
 		if h := plan.HostOf(m.Observed()); h.In(controllers.Hosts) || h.In(workers.Hosts) {
 			what = health.List(append([]string{"k0s with its data and backups"}, m.CNIDirs()...))

@@ -13,12 +13,12 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
+	options.Options
 
 	Output   string        // one of outputs
 	Watch    bool          // refresh until interrupted
@@ -27,7 +27,7 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	o := &Options{Options: operation.NewOptions(streams), Output: "table", Interval: 5 * time.Second}
+	o := &Options{Options: options.NewOptions(streams), Output: "table", Interval: 5 * time.Second}
 	o.Parallel = 30
 	return o
 }

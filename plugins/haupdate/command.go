@@ -7,7 +7,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 const commandName = "kubectl ha-update"
@@ -63,7 +63,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 		Args:          cobra.ArbitraryArgs,
 		RunE: func(command *cobra.Command, hosts []string) error {
 			o.Hosts = hosts
-			return operation.Execute(command, o)
+			return options.Execute(command, o)
 		},
 	}
 	cli.AddVersion(command)

@@ -14,16 +14,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // Options are the command's flags.
 type Options struct {
-	operation.Options
-	operation.DrainFlags
+	options.Options
+	options.DrainFlags
 	rebootFlags
 	Restart bool // also restart controllers whose settings haven't changed
 
@@ -33,7 +35,7 @@ type Options struct {
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: operation.NewOptions(streams), DrainFlags: operation.NewDrainFlags()}
+	return &Options{Options: options.NewOptions(streams), DrainFlags: options.NewDrainFlags()}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
@@ -84,39 +86,39 @@ func (o *Options) Complete() error {
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
 	began := time.Now()
-	op, err := o.Connect(ctx, commandName)
+	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err
 	}
-	defer op.Close()
+	defer hosts.Close()
+	e := execute.New(commandName, hosts, execute.Inputs{Rollout: execute.RolloutInputs{Drain: o.Drain, Command: o.Command}})
 	switch {
 	case o.Reboot != "":
-		return o.reboot(ctx, op)
+		return o.reboot(ctx, e)
 	case o.StartMaintenance != "":
-		return o.startMaintenance(ctx, op)
+		return o.startMaintenance(ctx, e)
 	case o.EndMaintenance != "":
-		return o.endMaintenance(ctx, op)
+		return o.endMaintenance(ctx, e)
 	}
-	return o.update(ctx, op, plan.Update{Began: began, Restart: o.Restart, SkipDrain: o.SkipDrain})
+	return o.update(ctx, e, plan.Update{Began: began, Restart: o.Restart, SkipDrain: o.SkipDrain})
 }
 
 // update applies the cluster file.
-func (o *Options) update(ctx context.Context, op *operation.Operation, goal plan.Update) error {
-	e := o.executor(op)
+func (o *Options) update(ctx context.Context, e *execute.Executor, goal plan.Update) error {
 	return e.Run(ctx, execute.Command{
 		Goal: goal,
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			return o.confirm(ctx, op, confirmer, p, e.DescribeUpdate(p))
+			return o.confirm(ctx, e, confirmer, p, e.DescribeUpdate(p))
 		},
 		Summary: func(out io.Writer, p plan.Plan, result step.Result) {
 			if p == nil {
-				o.printUnchanged(out, op)
+				o.printUnchanged(out, e.Scope())
 				return
 			}
 			fmt.Fprintf(out, "%s.\n", result)
-			cp := op.ControlPlane
+			cp := e.Scope()
 			if slices.ContainsFunc(e.State().Controllers, func(c health.Controller) bool { return c.Drift.Upgrade != "" }) {
-				fmt.Fprint(out, cp.RollbackHint(ctx, controlplane.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
+				fmt.Fprint(out, backup.RollbackHint(ctx, cp, backup.BeforeUpgrade, o.WithClusterFlags("kubectl ha-recover")))
 			}
 			runsKubelet := func(m *controlplane.Controller) bool { return m.Entry.RunsKubelet() }
 			if plan.ChangesWorkerConfig(e.State()) && slices.ContainsFunc(cp.Controllers(), runsKubelet) {
@@ -127,9 +129,9 @@ func (o *Options) update(ctx context.Context, op *operation.Operation, goal plan
 	})
 }
 
-func (o *Options) printUnchanged(out io.Writer, op *operation.Operation) {
-	fmt.Fprintf(out, "Nothing to change on %s.\n", cli.Count(len(op.Hosts()), "host"))
-	if len(op.LoadBalancer.Hosts) > 0 {
+func (o *Options) printUnchanged(out io.Writer, cp *controlplane.Scope) {
+	fmt.Fprintf(out, "Nothing to change on %s.\n", cli.Count(len(cp.Hosts()), "host"))
+	if len(cp.File.LoadBalancer.Hosts) > 0 {
 		fmt.Fprintf(out, "To apply changes to the load balancer or the syncer, run: %s\n",
 			o.WithClusterFlags("kubectl ha-init"))
 	}

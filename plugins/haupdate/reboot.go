@@ -13,7 +13,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // Values of --reboot.
@@ -37,12 +36,11 @@ func (f rebootFlags) request() string {
 }
 
 // reboot runs --reboot.
-func (o *Options) reboot(ctx context.Context, op *operation.Operation) error {
+func (o *Options) reboot(ctx context.Context, e *execute.Executor) error {
 	goal := plan.Reboot{
 		Hosts: o.Hosts, IfNeeded: o.Reboot == ifNeeded, RunsCommand: o.Command != "", SkipDrain: o.SkipDrain,
 		BootTimeout: o.BootTimeout, Request: o.request(),
 	}
-	e := o.executor(op)
 	if err := e.AwaitInterruptedReboot(ctx, goal); err != nil {
 		return err
 	}
@@ -52,7 +50,7 @@ func (o *Options) reboot(ctx context.Context, op *operation.Operation) error {
 			if len(p.Consequences()) == 0 { // the run only puts hosts back in service
 				return nil
 			}
-			return o.confirm(ctx, op, confirmer, p, o.describeReboot(p))
+			return o.confirm(ctx, e, confirmer, p, o.describeReboot(p))
 		},
 		Summary: func(out io.Writer, p plan.Plan, result step.Result) {
 			if p == nil {
@@ -85,11 +83,11 @@ func (o *Options) describeReboot(p plan.Plan) string {
 }
 
 // startMaintenance takes a host out of service, until endMaintenance.
-func (o *Options) startMaintenance(ctx context.Context, op *operation.Operation) error {
-	return o.executor(op).Run(ctx, execute.Command{
+func (o *Options) startMaintenance(ctx context.Context, e *execute.Executor) error {
+	return e.Run(ctx, execute.Command{
 		Goal: plan.StartMaintenance{Host: o.StartMaintenance, SkipDrain: o.SkipDrain},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-			return o.confirm(ctx, op, confirmer, p, "")
+			return o.confirm(ctx, e, confirmer, p, "")
 		},
 		Summary: func(out io.Writer, p plan.Plan, _ step.Result) {
 			a, _ := plan.Find[plan.TakeOut](p)
@@ -100,8 +98,8 @@ func (o *Options) startMaintenance(ctx context.Context, op *operation.Operation)
 }
 
 // endMaintenance puts a host back in service.
-func (o *Options) endMaintenance(ctx context.Context, op *operation.Operation) error {
-	return o.executor(op).Run(ctx, execute.Command{
+func (o *Options) endMaintenance(ctx context.Context, e *execute.Executor) error {
+	return e.Run(ctx, execute.Command{
 		Goal: plan.EndMaintenance{Host: o.EndMaintenance},
 		Summary: func(out io.Writer, p plan.Plan, _ step.Result) {
 			if p == nil {

@@ -142,7 +142,7 @@ func (r *run) install(h *host, needsToken bool) error {
 		func() error { return r.change(h, "install the service", func() { h.install(needsToken) }) })
 }
 
-// configFor is like ControlPlane.WithAddresses.
+// configFor is like k0sconfig.WithAddresses.
 func (r *run) configFor(h *host) config {
 	c := config{address: h.address}
 	switch {
@@ -183,7 +183,7 @@ func (r *run) isVoter(h *host) bool {
 	return found && !m.Idle()
 }
 
-// isMember is like ControlPlane.isMember.
+// isMember is like Scope.IsMember.
 func (r *run) isMember(h *host) bool {
 	seen := r.inspected(h)
 	return h == r.seed || r.isVoter(h) || r.members == nil && r.existed() && seen.ca != "" && seen.data != nil
@@ -248,7 +248,7 @@ func (r *run) updatePeers() error {
 	return nil
 }
 
-// checkOthers is like ControlPlane.CheckOthers.
+// checkOthers is like rollout.checkOthers.
 func (r *run) checkOthers(h *host) error {
 	others := filter(without(r.controllers, h), r.isVoter)
 	if err := r.ask(h); err != nil || len(others) == 0 || !h.etcdRuns {
@@ -263,7 +263,7 @@ func (r *run) checkOthers(h *host) error {
 		etcd.CanRestart(viewsOf(ready), exempt))
 }
 
-// restart is like ControlPlane.Restart.
+// restart is like rollout.Restart.
 func (r *run) restart(h *host, c config) error {
 	if err := r.checkOthers(h); err != nil {
 		return err
@@ -326,7 +326,7 @@ func (r *run) verify() error {
 	return nil
 }
 
-// isVerified is like the checks in Operation.Health.
+// isVerified is like the checks in Executor.verifications.
 func (r *run) isVerified() bool {
 	if !r.hasAPI() || !r.clientsHaveAPI() || !r.allVotersFollow(r.seed.leader) {
 		return false

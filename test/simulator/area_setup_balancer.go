@@ -39,7 +39,7 @@ func (r *run) assignAddress() error {
 	})
 }
 
-// servers is like ControlPlane.servers. If complete is false, there may be other members.
+// servers is like Scope.servers. If complete is false, there may be other members.
 func (r *run) servers(enabled func(*host) bool) (servers []server, complete bool) {
 	for _, h := range r.controllers {
 		servers = append(servers, server{h.address, enabled(h)})

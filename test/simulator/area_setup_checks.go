@@ -45,7 +45,7 @@ func checkEach[H any](hosts []H, check func(H) error) error {
 
 func isNew(h *host) bool { return h.ca == "" }
 
-// checkInstallation is like ControlPlane.CheckInstallations.
+// checkInstallation is like preflight.Installations.
 func (r *run) checkInstallation(h *host) error {
 	c := first(r.state.Controllers, func(c health.Controller) bool { return c.ID == h.name }).Checkpoint
 	return errors.Join(
@@ -55,7 +55,7 @@ func (r *run) checkInstallation(h *host) error {
 			"%s doesn't have the virtual address", h))
 }
 
-// checkServer is like ControlPlane.CheckServers.
+// checkServer is like preflight.checkServers.
 func (r *run) checkServer(w health.Worker) error {
 	h, id := r.find(w.ID), r.state.Identity()
 	if !slices.Contains(r.workers, h) || !r.existed() || !id.UsesOtherAddress(w) {
@@ -102,7 +102,7 @@ func (r *run) checkAddressIsFree() error {
 		"another host has the virtual address")
 }
 
-// checkUnlistedBalancers is like Operation.CheckUnlistedBalancers.
+// checkUnlistedBalancers is like preflight.UnlistedBalancers.
 func (r *run) checkUnlistedBalancers() error {
 	if !r.hasAPI() || r.seed.data.saved.address != r.file.address {
 		return nil

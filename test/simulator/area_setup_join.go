@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// This file is like controlplane/join.go.
+// This file is like join/controllers.go.
 
 func (r *run) join(hosts, mayReset []*host) error {
 	hosts = filter(hosts, func(h *host) bool { return h != r.seed && !(r.isVoter(h) && r.reaches(h) && h.serves()) })

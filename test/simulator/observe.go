@@ -14,7 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// This file builds snapshots like controlplane/observe.go and operation/observe.go. It only shows what a run can reach.
+// This file builds snapshots like package observe. It only shows what a run can reach.
 
 const (
 	version = "v1.36.3+k0s.0"
@@ -24,7 +24,7 @@ const (
 
 var errNoLeader = errors.New("it has no leader")
 
-// observeForPlan is like Operation.State.
+// observeForPlan is like Observer.complete.
 func (r *run) observeForPlan() *health.Snapshot {
 	s := r.observe()
 	s.Endpoint.Unicast = r.file.kind == unicast
@@ -98,7 +98,7 @@ func (r *run) observe() *health.Snapshot {
 	return s
 }
 
-// observeFile is like ControlPlane.AddressOf.
+// observeFile is like Options.Address.
 func (r *run) observeFile() health.Address {
 	a := health.Address{Host: textOf(r.file.address), Internal: r.file.kind.isInternal()}
 	if r.file.kind.isK0s() {

@@ -179,7 +179,7 @@ func (r *run) hostsOf(named []plan.Host) []*host {
 // inspected returns a host as it was at the latest observation. The executor often goes by that.
 func (r *run) inspected(h *host) host { return r.seen.hosts[slices.Index(r.hosts, h)] }
 
-// Observe implements loop.Cluster. Like Operation.Settle, it waits until nothing changes by itself.
+// Observe implements loop.Cluster. Like Observer.settle, it waits until nothing changes by itself.
 func (r *run) Observe(context.Context) (*health.Snapshot, error) {
 	if r.stopped != nil {
 		return nil, r.stopped

@@ -62,7 +62,7 @@ func (f regularFile) Reader() io.Reader { return io.NewSectionReader(f, 0, math.
 
 // Open reads and checks a backup. The name is StandardInput, a local file, or else a backup on one of the controllers.
 // A backup that isn't a local file only gets to this machine's disk encrypted. The caller closes the result.
-func Open(ctx context.Context, name string, stdin io.Reader, cp *controlplane.ControlPlane) (*File, error) {
+func Open(ctx context.Context, name string, stdin io.Reader, cp *controlplane.Scope) (*File, error) {
 	f := &File{Name: name}
 	if name == StandardInput {
 		f.Name = "standard input"
@@ -78,7 +78,7 @@ func Open(ctx context.Context, name string, stdin io.Reader, cp *controlplane.Co
 	return f, nil
 }
 
-func open(ctx context.Context, name string, stdin io.Reader, cp *controlplane.ControlPlane) (content, error) {
+func open(ctx context.Context, name string, stdin io.Reader, cp *controlplane.Scope) (content, error) {
 	if name == StandardInput {
 		return spool(stdin)
 	}
@@ -103,9 +103,9 @@ func spool(from io.Reader) (content, error) {
 	})
 }
 
-func download(ctx context.Context, name string, cp *controlplane.ControlPlane) (content, error) {
-	saved, err := cp.SavedBackups(ctx)
-	i := slices.IndexFunc(saved, func(b controlplane.SavedBackup) bool { return b.Name == name })
+func download(ctx context.Context, name string, cp *controlplane.Scope) (content, error) {
+	saved, err := ListSaved(ctx, cp)
+	i := slices.IndexFunc(saved, func(b Saved) bool { return b.Name == name })
 	if i < 0 {
 		return nil, cmp.Or(err, errors.New("there's no such file, and no reachable controller has a backup with this "+
 			"name: see `kubectl ha-backup list -f FILE`"))

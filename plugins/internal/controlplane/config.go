@@ -8,141 +8,29 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/encryption"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// sharedConfig returns the running cluster's configuration, because all controllers need the same settings. For a new
-// cluster, it's the one in the cluster file.
-func (cp *ControlPlane) sharedConfig() config.Object {
-	if cp.Existed() && cp.Seed.Config != nil {
-		return cp.Seed.Config
-	}
-	return cp.File.Cluster.K0s.Config
-}
+// This file reads and writes a controller's k0s.yaml. Package k0sconfig decides what's in it.
 
-// NeedsNetwork reports whether the cluster's Nodes wait for a network plugin that the user installs.
-func (cp *ControlPlane) NeedsNetwork(nodes []kube.Node) bool {
-	return kube.NoNetwork(nodes) && (cp.sharedConfig().NetworkProvider() == "custom" || cp.Disables("network-provider"))
-}
-
-// newConfig returns the k0s.yaml for a controller that joins.
-func (cp *ControlPlane) newConfig(m *Controller) config.Object {
-	object, _ := cp.WithAddresses(cp.sharedConfig(), m)
-	if s := m.Entry.Conn.SSH; s != nil && s.Address != m.Address.String() {
-		// Clients may use the same name or public address as we do. With NAT, the host doesn't know it itself. k0sctl
-		// adds it, too.
-		object, _ = object.ForController("", "", []string{s.Address})
+// ReadConfig reads the host's k0s.yaml into m.Config. k0s keeps running if the file is invalid, so that isn't an error.
+func (m *Controller) ReadConfig(ctx context.Context) (invalid *health.Cause, err error) {
+	data, err := m.Conn.ReadFile(ctx, k0s.ConfigPath)
+	if errors.Is(err, fs.ErrNotExist) {
+		m.Config = nil
+		return nil, nil
 	}
-	if lb := cp.File.LoadBalancer; lb.CPLB && !cp.isPeer(m) {
-		// Until UpdatePeers has run, the controller would also assign the virtual address to itself. But the others
-		// already forward connections to it, so its certificate needs the address. k0s only adds that if its own load
-		// balancing is on.
-		object, _ = object.WithCPLB(false).ForController("", "", []string{lb.Address})
+	if err != nil {
+		return nil, err
 	}
-	return object
-}
-
-// WithAddresses returns a copy of a k0s.yaml with the addresses of the controller and the load balancer, and a
-// description of each change.
-func (cp *ControlPlane) WithAddresses(base config.Object, m *Controller) (config.Object, []string) {
-	lb := cp.File.LoadBalancer
-	if lb.Internal() { // k0s itself adds the virtual address to the certificate
-		object, changes := base.ForController(m.Address.String(), "", nil)
-		if lb.CPLB {
-			object = object.ForPeers(m.Address.String(), cp.othersThan(m))
-		}
-		return object, changes
-	}
-	sans := []string{lb.Address}
-	if previous := base.ExternalAddress(); previous != "" && !config.SameAddress(previous, lb.Address) {
-		sans = append(sans, previous) // clients may still use it
-	}
-	for _, h := range lb.Hosts {
-		if h.PrivateAddress != "" && !slices.Contains(sans, h.PrivateAddress) {
-			sans = append(sans, h.PrivateAddress)
-		}
-	}
-	object, changes := base.ForController(m.Address.String(), lb.Address, sans)
-	if object.NodeLocalLB() { // k0s doesn't accept both
-		object = object.WithoutNodeLocalLB()
-		changes = append(changes, "spec.network.nodeLocalLoadBalancing disabled")
-	}
-	return object, changes
-}
-
-// MissingExternalAddress returns the existing members that don't have the load balancer's address as externalAddress.
-// Controllers that haven't joined get the address when they join.
-func (cp *ControlPlane) MissingExternalAddress() []*Controller {
-	return machine.Filter(cp.Controllers(), func(m *Controller) bool { return cp.isMember(m) && cp.bypasses(m) })
-}
-
-// bypasses reports whether the load balancer's address isn't in a controller's k0s.yaml, or k0s wasn't restarted after
-// the change.
-func (cp *ControlPlane) bypasses(m *Controller) bool {
-	lb := cp.File.LoadBalancer
-	if m.New || lb.Internal() {
-		return false
-	}
-	return !config.SameAddress(m.Config.ExternalAddress(), lb.Address) ||
-		m.Running() && !config.SameAddress(m.Status().ExternalAddress(), lb.Address)
-}
-
-// checkRunningConfig returns the reasons why the running control plane doesn't work with this load balancer.
-func (cp *ControlPlane) checkRunningConfig() []error {
-	var problems []error
-	problem := func(format string, args ...any) {
-		problems = append(problems, fmt.Errorf("%s: %s: "+format,
-			append([]any{cp.Seed.Conn.Name(), k0s.ConfigPath}, args...)...))
-	}
-	running := cp.Seed.Config
-	if storage := running.StorageType(); storage != "etcd" {
-		problem("the storage type is %s, which several controllers can't share: k0s can't convert it, so set up a new "+
-			"cluster with etcd", storage)
-	}
-	lb := cp.File.LoadBalancer
-	if lb.CPLB {
-		problems = append(problems, cp.checkCPLB()...)
-	}
-	ports := lb.Ports
-	for _, port := range []struct {
-		field         string
-		running, file int
-	}{
-		{"spec.api.port", running.APIPort(), ports.KubeAPI},
-		{"spec.konnectivity.agentPort", running.KonnectivityPort(), ports.Konnectivity},
-		{"spec.api.k0sApiPort", running.K0sAPIPort(), ports.ControllerJoin},
-	} {
-		if port.file != 0 && port.running != port.file {
-			problem("%s is %d, but %d in the cluster file: write %d in spec.k0s.config.%s of the cluster file",
-				port.field, port.running, port.file, port.running, port.field)
-		}
-	}
-	return problems
-}
-
-// install writes the host's k0s.yaml and installs the k0s service. It can also finish an interrupted installation.
-func (cp *ControlPlane) install(ctx context.Context, m *Controller, tokenFile string, flags []string) error {
-	if err := m.WriteConfig(ctx, cp.newConfig(m)); err != nil {
-		return err
-	}
-	return m.InstallService(ctx, tokenFile, flags...)
-}
-
-// InstallRestored installs the k0s service on a host with restored data of a control plane. If that had dynamic
-// configuration, it keeps it, for the reason in KeptFlags.
-func (cp *ControlPlane) InstallRestored(ctx context.Context, m *Controller, backup k0s.Description) error {
-	flags := cp.KeptFlags()
-	if backup.DynamicConfig {
-		flags = []string{dynamicConfig}
-	}
-	if err := cp.install(ctx, m, "", flags); err != nil {
-		return err
-	}
-	return m.K0s.OwnEtcdData(ctx)
+	m.Config, err = config.ParseObject(data)
+	return machine.CauseOf(err), nil
 }
 
 // DetailConfig describes what happens on the host, and shows how its k0s.yaml changes.
@@ -197,4 +85,71 @@ func (m *Controller) WriteConfig(ctx context.Context, object config.Object) erro
 		return fmt.Errorf("writing %s: %w", k0s.ConfigPath, err)
 	}
 	return nil
+}
+
+// ChangeConfig returns a rollout.Change.Write that only replaces k0s.yaml.
+func (m *Controller) ChangeConfig(object config.Object) step.Step {
+	write := func(object config.Object) func(context.Context) error {
+		return func(ctx context.Context) error {
+			m.Config = object
+			return m.At(m.WriteConfig(ctx, object))
+		}
+	}
+	return step.Step{Title: "changing its settings", Run: write(object), Undo: write(m.Config)}
+}
+
+// CheckFiles returns an error if the host lacks a file that a k0s.yaml names, except for those that it's about to get.
+func (m *Controller) CheckFiles(ctx context.Context, object config.Object, planned []string) error {
+	missing, err := m.MissingFiles(ctx, object.NeededFiles(), planned)
+	for _, file := range missing {
+		err = errors.Join(err, m.At(MissingFileError(file)))
+	}
+	return err
+}
+
+// CheckCanStart returns an error if k0s runs, but wouldn't work after a restart.
+func (m *Controller) CheckCanStart(ctx context.Context) error {
+	return m.At(errors.Join(m.K0s.CheckAuthorities(ctx), m.CheckFiles(ctx, m.Config, nil)))
+}
+
+// MissingFiles returns the needed files that the host lacks, except for the planned ones and those that k0s creates.
+func (m *Controller) MissingFiles(ctx context.Context, needed []config.NeededFile,
+	planned []string) ([]config.NeededFile, error) {
+	var paths []string
+	for _, file := range needed {
+		if !slices.Contains(planned, file.Path) && !m.K0s.Creates(file.Path) {
+			paths = append(paths, file.Path)
+		}
+	}
+	missing, err := m.Missing(ctx, paths...)
+	return machine.Filter(needed, func(file config.NeededFile) bool { return slices.Contains(missing, file.Path) }), err
+}
+
+// MissingFileError returns the error for a file that a k0s.yaml names, but that the host lacks.
+func MissingFileError(file config.NeededFile) error {
+	return fmt.Errorf("%s doesn't exist, but %s names it: add it to the host's files in the cluster file", file.Path,
+		file.Field)
+}
+
+// Encryption returns the EncryptionConfiguration that a k0s.yaml names, once the host has got these files.
+func (m *Controller) Encryption(ctx context.Context, object config.Object,
+	changed []machine.Copy) (encryption.Config, error) {
+	path := object.EncryptionConfig()
+	if path == "" {
+		return nil, nil
+	}
+	read := func() ([]byte, error) { return m.Conn.ReadFile(ctx, path) }
+	if i := slices.Index(machine.Paths(changed), path); i >= 0 {
+		read = changed[i].Content
+	}
+	var c encryption.Config
+	text, err := read()
+	if err == nil {
+		c, err = encryption.Parse(text)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("checking the encryption configuration: %w: give the host a valid %s from a local "+
+			"file, with files in the cluster file", err, path)
+	}
+	return c, nil
 }

@@ -1,9 +1,7 @@
 package controlplane
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"io"
 	"net"
 	"sync"
@@ -157,64 +155,4 @@ func (m *Controller) closeEtcd() {
 	if client, found := m.etcd.take(); found {
 		_ = client.Close() // closing a lost connection returns an error
 	}
-}
-
-// ask asks the etcd on a host for its view.
-func (cp *ControlPlane) ask(ctx context.Context, m *Controller) (view etcd.View, client Etcd, err error) {
-	ctx, cancel := cp.WithRequestTimeout(ctx)
-	defer cancel()
-	if client, err = m.Etcd(ctx); err == nil {
-		view, err = client.View(ctx)
-	}
-	if err != nil {
-		m.closeEtcd() // it would wait longer and longer before it connects again
-		return view, nil, cmp.Or(context.Cause(ctx), err)
-	}
-	return view, client, nil
-}
-
-// ErrNotRunning means that there's no running control plane, as in a dry run for new hosts.
-var ErrNotRunning = errors.New("the control plane isn't running")
-
-func (cp *ControlPlane) running() bool { return cp.Seed != nil && cp.Seed.Running() }
-
-// API returns a client for the seed's API server, which follows the seed to another host. If it isn't connected yet
-// and k0s isn't running on the seed, it returns ErrNotRunning.
-func (cp *ControlPlane) API(ctx context.Context) (*kube.Cluster, error) {
-	client, err := cp.api.get(func() (*apiClient, error) {
-		if !cp.running() {
-			return nil, ErrNotRunning
-		}
-		return cp.Seed.apiClient(ctx)
-	})
-	if err != nil {
-		return nil, err
-	}
-	return client.Cluster, nil
-}
-
-// redirectAPI makes the client from API use another host. The renewal of the Lease keeps using that client.
-func (cp *ControlPlane) redirectAPI(to *Controller) {
-	if client := cp.api.client; client != nil {
-		cp.Seed.closeAPI() // it may be the same client
-		client.via.redirect(to.Conn)
-		client.Close() // only closes idle connections
-	}
-}
-
-// Etcd returns a client for the seed's etcd member. If k0s isn't running on the seed, it returns ErrNotRunning.
-func (cp *ControlPlane) Etcd(ctx context.Context) (Etcd, error) {
-	if !cp.running() {
-		return nil, ErrNotRunning
-	}
-	return cp.Seed.Etcd(ctx)
-}
-
-// EtcdMembers returns the seed's list of etcd members. If k0s isn't running on the seed, it returns ErrNotRunning.
-func (cp *ControlPlane) EtcdMembers(ctx context.Context) ([]etcd.Member, error) {
-	client, err := cp.Etcd(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return client.Members(ctx)
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -65,9 +66,8 @@ func Changed(updates []*Update) []*Update {
 
 // Compare compares the controllers and workers that have joined the cluster with the cluster file. It changes nothing.
 // If there's an error, the result contains the other hosts.
-func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine,
-	parallel int) (*Drift, error) {
-	d := CompareHosts(ctx, cp, workers, parallel)
+func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
+	d := CompareHosts(ctx, cp)
 	var errs []error
 	for _, u := range d.Failed {
 		errs = append(errs, u.Unknown)
@@ -76,25 +76,25 @@ func Compare(ctx context.Context, cp *controlplane.ControlPlane, workers []*mach
 }
 
 // CompareHosts is the part of Compare that doesn't need the API.
-func CompareHosts(ctx context.Context, cp *controlplane.ControlPlane, workers []*machine.Machine, parallel int) *Drift {
+func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
 	d, version := &Drift{}, ""
-	anyHasCA := slices.ContainsFunc(cp.Controllers(), (*controlplane.Controller).BelongsToCluster)
+	id := cp.State.Identity()
 	for _, m := range cp.Controllers() {
-		if !m.New && (cp.HasCA(m.CA) || !anyHasCA) {
+		if !m.New && (id.HasCA(cp.Observed(m).CA) || !id.Exists()) {
 			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
-				Machine: m.Machine, Install: m.Installation("", cp.InstallFlags()...), Controller: m, Config: cp.DesiredConfig(m),
+				Machine: m.Machine, Install: m.Installation("", k0sconfig.InstallFlags(cp)...), Controller: m, Config: k0sconfig.Desired(cp, m),
 			})
 		}
 	}
-	for _, m := range machine.Working(workers) {
+	for _, m := range cp.Workers() {
 		if !m.New {
 			d.Workers = append(d.Workers, &Update{Machine: m, Install: m.Installation(""), APIVersion: version})
 		}
 	}
 	var local machine.Samples
 	var compared sync.Map
-	_ = host.Each(ctx, d.Hosts(), parallel, func(ctx context.Context, u *Update) error {
+	_ = host.Each(ctx, d.Hosts(), cp.Parallel, func(ctx context.Context, u *Update) error {
 		u.wanted = cp.File.Cluster.K0s
 		if u.Unknown = u.At(u.compare(ctx, &local)); u.Unknown == nil {
 			compared.Store(u, true)
@@ -115,7 +115,7 @@ func CompareHosts(ctx context.Context, cp *controlplane.ControlPlane, workers []
 func (d *Drift) Since(earlier *Drift) []string {
 	known, flapping := earlier.changesByName(), map[string]bool{}
 	for _, u := range earlier.Hosts() {
-		flapping[u.Entry.Conn.ID()] = u.Service.Interrupted
+		flapping[u.ID()] = u.Service.Interrupted
 	}
 	var names []string
 	for name, changes := range d.changesByName() {
@@ -130,7 +130,7 @@ func (d *Drift) Since(earlier *Drift) []string {
 func (d *Drift) changesByName() map[string][]Change {
 	all := map[string][]Change{"the ClusterConfig object": d.Dynamic.Changes}
 	for _, u := range d.Hosts() {
-		all[u.Entry.Conn.ID()] = u.Changes
+		all[u.ID()] = u.Changes
 	}
 	for _, n := range d.Nodes {
 		all["the Node "+n.Name] = n.Changes
@@ -139,7 +139,7 @@ func (d *Drift) changesByName() map[string][]Change {
 }
 
 // ForRepair returns a copy of a controller's update that keeps the version, because a new one needs a healthy control
-// plane. The flags replace those of ControlPlane.InstallFlags.
+// plane. The flags replace those of k0sconfig.InstallFlags.
 func (u *Update) ForRepair(flags []string) *Update {
 	repair := *u
 	repair.Upgrade, repair.Install = "", u.Installation("", flags...)

@@ -5,12 +5,15 @@ import (
 	"fmt"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
@@ -26,8 +29,7 @@ func (e *Executor) steps(actions []plan.Action) []step.Step {
 
 // step returns the code that carries out an action.
 func (e *Executor) step(action plan.Action) step.Step {
-	op := e.op
-	cp, lb, s := op.ControlPlane, op.LoadBalancer, op.Settings
+	cp, lb, s := e.cp, e.lb, e.cp.Settings
 	switch a := action.(type) {
 	case plan.Configure:
 		return e.configure(a)
@@ -38,7 +40,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.PrepareHosts:
 		return machine.Prepare("", s, e.machines(a.Hosts))
 	case plan.CopyFiles:
-		return controlplane.CopyFiles("", cp)
+		return join.CopyFiles(cp, e.found.files)
 	case plan.RunHooks:
 		return machine.RunHooks("", s, e.machines(a.Hosts), a.When)
 	case plan.InstallK0s:
@@ -46,19 +48,19 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.InstallPackages:
 		return step.Together("", machine.InstallK0s("", s, e.found.release), loadbalancer.Install(lb))
 	case plan.CreateCluster:
-		return controlplane.Create(cp)
+		return join.Create(cp)
 	case plan.StartControllers:
-		return controlplane.Start(cp, e.Controllers(a.Hosts))
+		return join.Start(cp, e.cp.FindAll(a.Hosts))
 	case plan.AwaitAPI:
-		return controlplane.AwaitAPI(cp, e.Controllers(a.Started))
+		return join.AwaitAPI(cp, e.cp.FindAll(a.Started))
 	case plan.AddExternalAddress:
-		return addExternalAddress(cp, lb, e.Controllers(a.Hosts), op.Hosts())
+		return addExternalAddress(cp, lb, e.cp.FindAll(a.Hosts), e.cp.Hosts())
 	case plan.JoinControllers:
-		return controlplane.Join(cp, e.Controllers(a.Hosts), e.Controllers(a.MayReset))
+		return join.Controllers(cp, e.cp.FindAll(a.Hosts), e.cp.FindAll(a.MayReset))
 	case plan.UpdatePeers:
-		return controlplane.UpdatePeers("", cp)
+		return updatePeers(cp)
 	case plan.JoinWorkers:
-		return controlplane.JoinWorkers("", cp, e.machines(a.Hosts))
+		return join.Workers(cp, e.machines(a.Hosts))
 	case plan.RepointWorkers:
 		return repointWorkers(s, lb.Config, e.machines(a.Hosts))
 	case plan.ClearTokens:
@@ -66,63 +68,63 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.AllowSyncer:
 		return syncerinstall.Allow("", cp, lb, e.machines(a.Joining))
 	case plan.AwaitWorkers:
-		return op.AwaitWorkers("")
+		return e.awaitWorkers()
 	case plan.VerifyCluster:
 		return step.Step{ReadOnly: true, Run: func(ctx context.Context) error { // a reboot replaces the connections
-			return operation.Verify("", "", s, op.Health()...).Run(ctx)
+			return verify(s, e.verifications()...).Run(ctx)
 		}}
 
 	// Updating.
 	case plan.StageK0s:
-		return e.found.update.StageK0s(a)
+		return e.updater.StageK0s(a)
 	case plan.BackUpBeforeUpgrade:
-		return controlplane.SaveBackup("", cp, cp.Seed, controlplane.BeforeUpgrade)
+		return backup.Save(cp, cp.Seed, backup.BeforeUpgrade)
 	case plan.CopyBundles:
-		return e.found.update.CopyBundles(a)
+		return e.updater.CopyBundles(a)
 	case plan.UpdateNodes:
-		return e.found.update.UpdateNodes(a)
+		return e.updater.UpdateNodes(a)
 	case plan.MarkWorkers:
-		return e.found.update.MarkWorkers(a)
+		return e.updater.MarkWorkers(a)
 	case plan.UpdateClusterConfig:
-		return e.found.update.UpdateClusterConfig()
+		return e.updater.UpdateClusterConfig()
 	case plan.UpdateControllers:
-		return e.found.update.UpdateControllers(a)
+		return e.updater.UpdateControllers(a)
 	case plan.RenewKubeconfigs:
-		return operation.RenewKubeconfigs("", cp, a.Admins)
+		return renewKubeconfigs(cp, a.Admins)
 	case plan.UpdateWorkers:
-		return e.found.update.UpdateWorkers(a)
+		return e.updater.UpdateWorkers(a)
 	case plan.RestartAndDefragment:
 		return e.restartAndDefragment(a)
 
 	// Repairing before an update.
 	case plan.RenewCertificates:
-		return e.found.update.RenewCertificates(a)
+		return e.updater.RenewCertificates(a)
 	case plan.AwaitRepaired:
-		return controlplane.AwaitRepaired(cp, e.Controllers(a.Hosts))
+		return rollout.AwaitRepaired(cp, e.cp.FindAll(a.Hosts))
 	case plan.BeginMove:
-		return e.found.update.BeginMove(a)
+		return e.updater.BeginMove(a)
 	case plan.MoveMembers:
-		return e.found.update.MoveMembers(a)
+		return e.updater.MoveMembers(a)
 	case plan.RestartMoved:
-		return e.found.update.RestartMoved(a)
+		return e.updater.RestartMoved(a)
 	case plan.RemovePreviousAddresses:
-		return e.found.update.RemovePreviousAddresses(a)
+		return e.updater.RemovePreviousAddresses(a)
 	case plan.AddNewAddresses:
 		return lb.Add("", "", cp.AllServers, nil)
 	case plan.VerifyMove:
-		return operation.Verify("", "", s, operation.Check{Name: "API", Run: op.CheckAPI})
+		return verify(s, verification{Name: "API", Run: e.checkAPI})
 	case plan.FinishMove:
 		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
 			return m.K0s.DeleteCheckpoint(ctx)
 		})
 	case plan.RaiseQuota:
-		return e.found.update.RaiseQuota(a)
+		return e.updater.RaiseQuota(a)
 	case plan.DisarmAlarm:
-		return e.found.update.DisarmAlarm()
+		return e.updater.DisarmAlarm()
 	case plan.RestartFailed:
-		return e.found.update.RestartFailed(a)
+		return e.updater.RestartFailed(a)
 	case plan.ReviveAPI:
-		return e.found.update.ReviveAPI(a)
+		return e.updater.ReviveAPI(a)
 
 	// Taking hosts out of service.
 	case plan.TakeOut:
@@ -150,13 +152,13 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.AddSeed:
 		return lb.Add("", "", cp.AllServers, nil)
 	case plan.DeleteStaleObjects:
-		return deleteStaleObjects(cp, e.Controllers(a.Returning))
+		return deleteStaleObjects(cp, e.cp.FindAll(a.Returning))
 	case plan.MoveDataAside:
 		return e.moveDataAside(a)
 	case plan.ResetControllers:
 		return machine.Reset("", s, e.machines(a.Hosts), k0s.CNIDirs()...)
 	case plan.VerifyAPI:
-		return operation.Verify("", "", s, checkAPI(op, e.Controllers(a.Joining)))
+		return verify(s, e.checkAddressServes(e.cp.FindAll(a.Joining)))
 	case plan.WriteCheckpoint:
 		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
 			return m.K0s.WriteCheckpoint(ctx, a.Checkpoint)
@@ -179,7 +181,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return restoreFiles(s, e.found.restore.files)
 	case plan.InstallService:
 		return e.onEach(a.On, func(ctx context.Context, m *controlplane.Controller) error {
-			return cp.InstallRestored(ctx, m, e.Backup.Description)
+			return join.InstallRestored(ctx, cp, m, e.Backup.Description)
 		})
 	case plan.VerifyRestore:
 		return e.verifyRestore(a)
@@ -216,19 +218,18 @@ func (e *Executor) step(action plan.Action) step.Step {
 
 	// Scheduling backups.
 	case plan.InstallBackupTimer:
-		return controlplane.ScheduleBackups("", cp, &a.Schedule)
+		return backup.Schedule(cp, &a.Schedule)
 	case plan.TakeScheduledBackup:
-		return controlplane.TakeBackups("", cp, a.Schedule)
+		return backup.TakeScheduled(cp, a.Schedule)
 	case plan.RemoveBackupTimer:
-		return controlplane.UnscheduleBackups("", cp)
+		return backup.Unschedule(cp)
 	}
 	panic(fmt.Sprintf("no step for the action %T", action))
 }
 
 // configure returns the code that compares a part of the cluster with the cluster file, and corrects it.
 func (e *Executor) configure(part plan.Configure) step.Step {
-	op := e.op
-	cp, lb := op.ControlPlane, op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	switch part {
 	case plan.BalancerPackages:
 		return loadbalancer.Install(lb)
@@ -245,17 +246,17 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	case plan.APIService:
 		return repairService(cp)
 	case plan.HealthCheckCertificate:
-		return loadbalancer.IssueCertificate("", lb, cp.HealthCheckCertificate, cp.ReservedServers)
+		return loadbalancer.IssueCertificate("", lb, cp.Seed.HealthCheckCertificate, cp.ReservedServers)
 	case plan.KonnectivityKeepalive:
 		return setKeepalive(cp)
 	case plan.BackupSchedule:
-		return controlplane.ScheduleBackups("", cp, nil)
+		return backup.Schedule(cp, nil)
 	case plan.Kubeconfig:
 		return writeKubeconfig(cp, e.Kubeconfig)
 	case plan.KubeconfigRenewal:
-		return operation.RenewKubeconfigs("", cp, op.ExpiringAdmins())
+		return renewKubeconfigs(cp, e.expiringAdmins())
 	case plan.ConfigMap:
-		return controlplane.SaveHosts("", cp)
+		return saveHosts(cp)
 	case plan.Syncer:
 		return syncerinstall.Install("", e.found.syncer)
 	case plan.SyncerLabels:
@@ -269,6 +270,17 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 // onEach returns a step that calls a function for the controllers of an action, in parallel.
 func (e *Executor) onEach(on plan.On, run func(context.Context, *controlplane.Controller) error) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
-		return machine.Each(ctx, e.Controllers(on.Hosts), e.op.Settings.Parallel, run)
+		return machine.Each(ctx, e.cp.FindAll(on.Hosts), e.cp.Parallel, run)
+	}}
+}
+
+// withAPI returns a step that changes objects in the cluster.
+func withAPI(cp *controlplane.Scope, change func(context.Context, *kube.Cluster) error) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		k, err := cp.API(ctx)
+		if err != nil {
+			return err
+		}
+		return change(ctx, k)
 	}}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"path"
 	"slices"
 	"sync"
@@ -13,15 +14,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // Check implements loop.Cluster.
 func (e *Executor) Check(ctx context.Context, stage plan.Stage) error {
 	for _, text := range stage.Warnings {
-		e.op.Settings.Report.Warn(text)
+		e.cp.Report.Warn(text)
 	}
 	problems := slices.Concat(stage.Problems, e.runChecks(ctx, stage))
 	switch {
@@ -30,10 +34,8 @@ func (e *Executor) Check(ctx context.Context, stage plan.Stage) error {
 		return ctx.Err()
 	case len(problems) > 0 && e.HasChanged():
 		return cli.Refuse("%w", errors.Join(problems...))
-	case e.locks.hosts: // no other command runs
-		return cli.Preflight(problems)
 	}
-	return e.op.Preflight(ctx, problems)
+	return cli.Preflight(problems)
 }
 
 // runChecks runs the checks of a stage. Most of them run at the same time, because the hosts may be far away.
@@ -54,12 +56,12 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 		return slices.Concat(problems...)
 	}
 
-	e.includeAll() // these checks also look at the controllers that the stage leaves alone
+	e.useAll() // these checks also look at the controllers that the stage leaves alone
 	if problems := run(take(plan.RolesMatch)); len(problems) > 0 {
 		return problems // the other checks would be about the wrong cluster
 	}
 	problems := run(take(plan.SurvivorCanTakeOver))
-	problems = append(problems, machine.Problems(e.use(stage.Scope))...)
+	problems = append(problems, machine.Problems(e.use(stage))...)
 	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...) // the others need their results
 	last := take(plan.SettingsMatch, plan.NothingStaysBehind)
 	if problems = append(problems, run(left)...); len(problems)+len(stage.Problems) > 0 {
@@ -70,13 +72,12 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 
 // check returns the problems that a check finds.
 func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []error {
-	op := e.op
-	cp, lb := op.ControlPlane, op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	switch c {
 	case plan.HostsCanFormCluster:
-		return op.CheckHosts()
+		return preflight.Hosts(cp, lb)
 	case plan.RoutesAreOpen:
-		return op.CheckRoutes(ctx)
+		return preflight.Routes(ctx, cp, lb)
 	case plan.BalancersCanBeSetUp:
 		return e.checkBalancersCanBeSetUp(ctx, stage)
 	case plan.BalancersWork:
@@ -88,7 +89,7 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.Kubeconfig.check(cp)
 	case plan.SyncerIsAvailable:
 		var problems []error
-		e.found.syncer, problems = syncerinstall.Check(ctx, syncerinstall.OwnRelease(http.DefaultClient), cp, lb, op.Hosts())
+		e.found.syncer, problems = syncerinstall.Check(ctx, syncerinstall.OwnRelease(http.DefaultClient), cp, lb, e.cp.Hosts())
 		return problems
 	}
 	if len(cp.Controllers()) == 0 { // the stage says why
@@ -96,12 +97,15 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	}
 	switch c {
 	case plan.InstallationsWork:
-		return slices.Concat(cp.CheckInstallations(), cp.CheckRoles(), cp.CheckFiles(ctx))
+		var problems []error
+		e.found.files, problems = join.FindFiles(ctx, cp)
+		return slices.Concat(preflight.Installations(cp), preflight.Roles(cp), problems)
 	case plan.WorkersUseOurServers:
-		return operation.ProbeWorkers(ctx, cp, e.state.Identity(), op.Workers)
+		return preflight.WorkerRoles(ctx, cp, cp.Workers())
 	case plan.ReleaseIsAvailable:
 		var problems []error
-		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, op.Hosts(), e.wantedK0s(), cp.Version())
+		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), e.wantedK0s(),
+			cp.Version())
 		return problems
 	case plan.NodeNamesAreFree:
 		return e.checkNodeNames()
@@ -113,25 +117,25 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	case plan.BalancersAreConfigured:
 		return e.checkBalancersAreConfigured(ctx)
 	case plan.HostsRunOurK0s:
-		return append(cp.CheckK0s(), operation.CheckWorkers(ctx, cp, op.Workers)...)
+		return slices.Concat(preflight.Installations(cp), preflight.Controllers(cp), preflight.Workers(ctx, cp, cp.Workers()))
 	case plan.HostsCanLeave:
 		return e.checkHostsCanLeave(ctx, stage)
 	case plan.BalancerForwards:
 		return lb.CheckPorts(ctx, nil, true)
 	case plan.SettingsAreValid:
-		return e.found.update.CheckSettings(ctx, plan.Plan{stage})
+		return e.updater.CheckSettings(ctx, plan.Plan{stage})
 	case plan.SecretsStayUsable:
-		return e.found.update.CheckEncryption(ctx)
+		return e.updater.CheckEncryption(ctx)
 	case plan.UpgradeHasSource:
-		return e.found.update.CheckRelease(plan.Plan{stage})
+		return e.updater.CheckRelease(plan.Plan{stage})
 	case plan.WorkersCanDrain:
-		return e.found.update.CheckDrains(ctx, plan.Plan{stage})
+		return e.updater.CheckDrains(ctx, plan.Plan{stage})
 	case plan.HostsHaveMoved:
-		return e.found.update.CheckMoves(ctx, plan.Plan{stage})
+		return e.updater.CheckMoves(ctx, plan.Plan{stage})
 	case plan.RepairIsValid:
-		return e.found.update.CheckRepair(ctx, plan.Plan{stage})
+		return e.updater.CheckRepair(ctx, plan.Plan{stage})
 	case plan.RolesMatch:
-		return cp.CheckRoles()
+		return preflight.Roles(cp)
 	case plan.SurvivorCanTakeOver:
 		return e.checkSurvivor(ctx, cp.Find(stage.Scope.Seed.ID))
 	case plan.BackupFitsHosts:
@@ -145,7 +149,7 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 	case plan.HostsCanRejoin:
 		return e.checkHostsCanRejoin(ctx)
 	case plan.HostsCanBeReset:
-		return checkHostsCanBeReset(op.Hosts())
+		return checkHostsCanBeReset(e.cp.Hosts())
 	case plan.BalancerFilesAreOurs:
 		return lb.CheckOtherFiles(ctx)
 	case plan.ClusterHasItsName:
@@ -162,51 +166,71 @@ func (e *Executor) wantedK0s() config.K0s {
 	if b := e.found.restore.binaries; b != nil {
 		return b.wanted
 	}
-	return e.op.ControlPlane.File.Cluster.K0s
+	return e.cp.File.Cluster.K0s
 }
 
 func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stage) []error {
-	op := e.op
-	cp, lb := op.ControlPlane, op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	var unlisted, ports []error
 	var checking sync.WaitGroup
-	checking.Go(func() { unlisted = op.CheckUnlistedBalancers(ctx) })
-	checking.Go(func() { ports = lb.CheckPorts(ctx, op.Hosts(), false) })
-	problems := lb.Check(ctx, cp.Addresses(), op.IfComplete(cp.ReservedServers))
+	checking.Go(func() { unlisted = preflight.UnlistedBalancers(ctx, cp, lb, e.observer.Connect) })
+	checking.Go(func() { ports = lb.CheckPorts(ctx, e.cp.Hosts(), false) })
+	problems := lb.Check(ctx, e.controllerAddresses(), e.ifComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
-		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, e.state.Identity()), lb.CheckAddress(ctx, op.Hosts()))
+		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, e.cp.State.Identity()), lb.CheckAddress(ctx, e.cp.Hosts()))
 	}
 	checking.Wait()
 	return slices.Concat(problems, unlisted, ports)
 }
 
 func (e *Executor) checkBalancersWork(ctx context.Context, stage plan.Stage) []error {
-	op := e.op
-	cp, lb := op.ControlPlane, op.LoadBalancer
-	lb.TolerateFailed(ctx)
+	cp, lb := e.cp, e.lb
+	lb.WarnOfDown()
 	problems := lb.CheckConfigured()
 	if len(problems) == 0 && stage.Scope.Members != nil {
-		problems = lb.Check(ctx, cp.Addresses(), op.IfComplete(e.withReplaced(cp.MemberServers, stage)))
+		problems = lb.Check(ctx, e.controllerAddresses(), e.ifComplete(e.withReplaced(cp.MemberServers, stage)))
 	}
-	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, op.Hosts(), true))
+	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, e.cp.Hosts(), true))
+}
+
+// ifComplete returns the function that lists HAProxy's servers, or nil if controllers are unreachable. Without those,
+// the list would be wrong.
+func (e *Executor) ifComplete(servers loadbalancer.Servers) loadbalancer.Servers {
+	if len(e.cp.Problems()) > 0 {
+		return nil
+	}
+	return servers
+}
+
+// controllerAddresses returns all addresses of the controllers, including those that other hosts don't use.
+func (e *Executor) controllerAddresses() []netip.Addr {
+	var all []netip.Addr
+	for _, c := range e.cp.State.Controllers {
+		forSSH, _ := netip.ParseAddr(c.Target) // a hostname becomes the zero value
+		all = append(append(all, c.Address, c.FileAddress, forSSH.Unmap()), c.Addresses...)
+	}
+	for _, s := range e.cp.OtherVoters() {
+		all = append(all, s.Address)
+	}
+	return slices.DeleteFunc(all, func(a netip.Addr) bool { return !a.IsValid() })
 }
 
 func (e *Executor) checkNodeNames() []error {
-	joining := machine.FilterNew(e.op.Workers)
-	for _, m := range e.op.ControlPlane.Controllers() {
-		if !m.Voter {
+	joining := machine.FilterNew(e.cp.Workers())
+	for _, m := range e.cp.Controllers() {
+		if !e.cp.IsVoter(m) {
 			joining = append(joining, m.Machine)
 		}
 	}
 	var problems []error
 	for _, m := range joining {
-		problems = append(problems, machine.Problems(m.CheckNodeName(e.state.Objects.Nodes))...)
+		problems = append(problems, machine.Problems(m.CheckNodeName(e.cp.State.Objects.Nodes))...)
 	}
 	return problems
 }
 
 func (e *Executor) checkNoDataWasMovedAside(ctx context.Context) []error {
-	seed := e.op.ControlPlane.Seed
+	seed := e.cp.Seed
 	kept, err := seed.K0s.KeptData(ctx)
 	if len(kept) > 0 {
 		err = fmt.Errorf("an interrupted restore has moved its etcd data to %s: run `kubectl ha-recover --from-backup` "+
@@ -217,15 +241,15 @@ func (e *Executor) checkNoDataWasMovedAside(ctx context.Context) []error {
 
 // warnOfDrift lists the settings that differ from the cluster file on running hosts.
 func (e *Executor) warnOfDrift(ctx context.Context) {
-	cp := e.op.ControlPlane
-	d, _ := drift.Compare(ctx, cp, e.op.Workers, cp.Parallel) // it's only for a warning
+	cp := e.cp
+	d, _ := drift.Compare(ctx, cp) // it's only for a warning
 	for _, u := range d.Controllers {
-		own, _ := cp.WithAddresses(u.Controller.Config, u.Controller)
+		own, _ := k0sconfig.WithAddresses(cp, u.Controller.Config, u.Controller)
 		u.Ignore(own.Changes(u.Controller.Config, nil))
 	}
-	d.CompareNodes(e.state.Objects.Nodes)
+	d.CompareNodes(e.cp.State.Objects.Nodes)
 	if changes := d.String(); changes != "" {
 		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
-			e.op.Options.WithClusterFlags("kubectl ha-update"), changes))
+			e.options.WithClusterFlags("kubectl ha-update"), changes))
 	}
 }

@@ -12,12 +12,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
 func TestInitChecksWithNewHosts(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
-	if _, err := loop.Plan(t.Context(), New(operationtest.New(t, w, nil, nil), Inputs{}), plan.Init{}); err != nil {
+	if _, err := loop.Plan(t.Context(), executorOf(t, w, nil, nil), plan.Init{}); err != nil {
 		t.Error(err)
 	}
 	for _, h := range w.Hosts {
@@ -33,7 +32,7 @@ func TestInitChecksListEveryProblem(t *testing.T) {
 	w.Hosts["10.10.2.2"].State.ListeningTCP[6443] = "nginx"
 	w.Hosts["10.10.20.2"].State.ClockOffset = time.Minute
 	w.Hosts["10.10.4.10"].NoPackages = true
-	_, err := loop.Plan(t.Context(), New(operationtest.New(t, w, nil, nil), Inputs{}), plan.Init{})
+	_, err := loop.Plan(t.Context(), executorOf(t, w, nil, nil), plan.Init{})
 	if cli.ExitCode(err) != cli.ExitRefused {
 		t.Errorf("got exit code %d", cli.ExitCode(err))
 	}
@@ -52,7 +51,7 @@ func TestInitChecksListEveryProblem(t *testing.T) {
 func TestInitChecksWithoutReachableHosts(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	clear(w.Hosts)
-	_, err := loop.Plan(t.Context(), New(operationtest.New(t, w, nil, nil), Inputs{}), plan.Init{})
+	_, err := loop.Plan(t.Context(), executorOf(t, w, nil, nil), plan.Init{})
 	if err == nil || strings.Count(err.Error(), "no route to host") != 5 {
 		t.Errorf("got %v", err)
 	}
@@ -74,7 +73,7 @@ func TestJoinNeedsRunningControlPlane(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "    - {role: worker, ssh: {address: 10.10.20.2, user: root}}\n", "", 1))
 			c.change(w)
-			_, err := loop.Plan(t.Context(), New(operationtest.New(t, w, nil, nil), Inputs{}), plan.Join{})
+			_, err := loop.Plan(t.Context(), executorOf(t, w, nil, nil), plan.Join{})
 			for _, says := range c.says {
 				if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 					t.Errorf("got %v, want %s", err, says)
@@ -92,8 +91,7 @@ func TestJoinChecksListEveryProblem(t *testing.T) {
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"))
 	e.Complaints = []string{"disk failed"}
 	client, dynamic := kubetest.New()
-	op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
-	_, err := loop.Plan(t.Context(), New(op, Inputs{}), plan.Join{})
+	_, err := loop.Plan(t.Context(), executorOf(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic}), plan.Join{})
 	for _, says := range []string{"port 2380", "disk failed", "its HAProxy isn't configured", "belongs to another cluster"} {
 		if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), says) {
 			t.Errorf("got %v, want %s", err, says)
@@ -117,10 +115,8 @@ func TestStepsKnowTheMembersThatTheFileLacks(t *testing.T) {
 	site := newFakeSite(t, 1)
 	site.etcd.Add(etcdtest.Member(9, "cp9", "10.10.9.2"))
 	e := site.executor()
-	if err := e.use(plan.Scope{Members: site.etcd.List()}); err != nil {
-		t.Fatal(err)
-	}
-	servers, complete := e.op.ControlPlane.MemberServers()
+	mustUse(t, e, plan.Scope{Members: site.etcd.List()})
+	servers, complete := e.cp.MemberServers()
 	if len(servers) != 2 || servers[1].Name != "cp9" || !complete {
 		t.Errorf("got %v, %v", servers, complete)
 	}

@@ -11,14 +11,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // withoutAddress returns a running control plane of three members that don't have the load balancer's address.
@@ -33,10 +36,12 @@ func withoutAddress(t *testing.T) (*machinetest.World, *etcdtest.Cluster) {
 	return w, etcdtest.New(etcdtest.Member(1, "cp1", addresses[0]), etcdtest.Member(2, "cp2", addresses[1]), etcdtest.Member(3, "cp3", addresses[2]))
 }
 
-// apiWith returns an API with these objects.
-func apiWith(objects ...runtime.Object) *kube.Cluster {
-	client, dynamic := kubetest.New(objects...)
-	return &kube.Cluster{Client: client, Dynamic: dynamic}
+// conversion returns the step that gives all controllers the load balancer's address.
+func conversion(t *testing.T, hosts *observe.Observer, members []etcd.Member) step.Step {
+	t.Helper()
+	hosts.Balancers.Hosts = nil // HAProxy isn't part of these tests
+	cp := observetest.Stage(t, hosts, members)
+	return addExternalAddress(cp, hosts.LoadBalancer(cp), cp.Controllers(), cp.Hosts())
 }
 
 func TestConvertNeedsHealthyMembers(t *testing.T) {
@@ -44,10 +49,8 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 	w, e := withoutAddress(t)
 	w.Hosts["10.10.0.2"].Fail[restart] = machinetest.ErrBroken
 	e.Silent[3] = true
-	op := operationtest.New(t, w, e, apiWith())
-	machinetest.ExpectProblems(t, machine.Problems(op.ControlPlane.SetMembers(e.List())))
-	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
-	s := addExternalAddress(op.ControlPlane, op.LoadBalancer, op.ControlPlane.Controllers(), op.Hosts())
+	hosts := observetest.New(t, w, e, controlplanetest.API())
+	s := conversion(t, hosts, e.List())
 	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {
 		t.Errorf("got %v", err)
 	}
@@ -56,10 +59,7 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 			t.Errorf("%s was restarted", address)
 		}
 	}
-	for _, m := range op.ControlPlane.Controllers()[1:] {
-		m.Voter = false // they have no API server in this test
-	}
-	if err := s.Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
+	if err := conversion(t, hosts, e.List()[:1]).Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
 		t.Errorf("without other voters: %v", err)
 	}
 }
@@ -96,7 +96,7 @@ func TestSkipRepair(t *testing.T) {
 			w.ControlPlane("10.10.0.2")
 			c.change(w)
 			client, _ := kubetest.New(c.objects...)
-			cp := operationtest.New(t, w, etcdtest.New(), &kube.Cluster{Client: client}).ControlPlane
+			cp := observetest.New(t, w, etcdtest.New(), &kube.Cluster{Client: client}).Scope()
 			if got, err := repairService(cp).Skip(t.Context()); err != nil || got != c.want {
 				t.Errorf("got %q, %v; want %q", got, err, c.want)
 			}
@@ -105,7 +105,7 @@ func TestSkipRepair(t *testing.T) {
 }
 
 func TestIsLoadBalancer(t *testing.T) {
-	cp := operationtest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil).ControlPlane
+	cp := observetest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil).Scope()
 	for address, c := range map[string]struct{ byAddress, byName bool }{
 		"10.10.4.10": {true, true},
 		"10.10.4.11": {false, true}, // the hostname may resolve to it

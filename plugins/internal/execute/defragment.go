@@ -7,15 +7,16 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 func (e *Executor) restartAndDefragment(a plan.RestartAndDefragment) step.Step {
-	controllers := e.Controllers(a.Hosts)
+	controllers := e.cp.FindAll(a.Hosts)
 	return step.Step{
 		Detail: func(context.Context) ([]string, error) {
 			var lines []string
 			for _, m := range controllers {
-				status := e.state.Etcd.Views[m.MemberID()].Status
+				status := e.cp.State.Etcd.Views[e.cp.Observed(m).MemberID].Status
 				lines = append(lines, fmt.Sprintf("%s: %d MB, %d MB in use", m.Name(), status.DBSize/1e6, status.DBInUse/1e6))
 			}
 			return lines, nil
@@ -32,7 +33,7 @@ func (e *Executor) restartAndDefragment(a plan.RestartAndDefragment) step.Step {
 }
 
 func (e *Executor) defragmentController(ctx context.Context, m *controlplane.Controller) error {
-	cp := e.op.ControlPlane
+	cp := e.cp
 	var size int64
 	defragment := func(ctx context.Context) error {
 		ctx, cancel := cp.WithTimeout(ctx)
@@ -48,10 +49,10 @@ func (e *Executor) defragmentController(ctx context.Context, m *controlplane.Con
 		size = view.Status.DBSize
 		return m.At(err)
 	}
-	restart := cp.Restart(m, e.op.LoadBalancer.Pause("", cp, m), step.Step{})
+	restart := rollout.Restart(cp, m, e.lb.Pause("", cp, m), step.Step{})
 	restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
 	restart.Host.Await = append(restart.Host.Await, step.Step{Title: "defragmenting", Run: defragment},
-		cp.AwaitRestart(m))
+		rollout.AwaitRestart(cp, m))
 	if err := restart.Run(ctx, cp.Report); err != nil {
 		return err
 	}

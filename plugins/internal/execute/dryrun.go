@@ -35,7 +35,7 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 			planned[i].Detail = []string{strings.Join(plan.Names(d.Hosts), ", ")}
 		}
 	}
-	return e.op.PrintPlanned(planned)
+	return e.options.PrintPlanned(e.command, planned)
 }
 
 // laterStep describes an action that can't ask the hosts yet. The plan has to show everything from the cluster file
@@ -45,15 +45,15 @@ func (e *Executor) laterStep(stage plan.Stage, action plan.Action) step.Step {
 	var hosts []*machine.Machine
 	for _, m := range e.machines(action.Describe().Hosts) {
 		later := *m
-		later.Part, later.New = machine.Included, m.New || isAmong(m, fresh.Hosts)
+		later.New = m.New || m.In(fresh.Hosts)
 		hosts = append(hosts, &later)
 	}
 	title := action.Describe().Title
 	switch a := action.(type) {
 	case plan.PrepareHosts:
-		return machine.Prepare(title, e.op.Settings, hosts)
+		return machine.Prepare(title, e.cp.Settings, hosts)
 	case plan.RunHooks:
-		return machine.RunHooks(title, e.op.Settings, hosts, a.When)
+		return machine.RunHooks(title, e.cp.Settings, hosts, a.When)
 	case plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found them
 		return e.steps([]plan.Action{a})[0]
 	}

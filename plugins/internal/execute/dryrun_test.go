@@ -20,7 +20,7 @@ func dryRunOf(t *testing.T, e *Executor, c Command) string {
 	t.Helper()
 	t.Setenv("LC_ALL", "C.UTF-8")
 	var out bytes.Buffer
-	e.op.Options.Out, e.op.Options.DryRun = &out, "client"
+	e.options.Out, e.options.DryRun = &out, "client"
 	if err := e.Run(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestDryRunShowsTheHooksOfHostsThatAreResetFirst(t *testing.T) {
 func TestDryRunShowsWarnings(t *testing.T) {
 	site := newFakeSite(t, 1)
 	e := site.executor()
-	e.op.Snapshot.Objects.Syncer = []kube.SyncerStatus{{Result: "Failed", Message: "from the syncer"}}
+	e.State().Objects.Syncer = []kube.SyncerStatus{{Result: "Failed", Message: "from the syncer"}}
 	dryRunOf(t, e, Command{Goal: restoreOf(e), Warn: func(context.Context, plan.Plan) { site.Settings.Report.Warn("from the command") }})
 	if said := site.Said(); !strings.Contains(said, "from the syncer") || !strings.Contains(said, "from the command") {
 		t.Errorf("got:\n%s", said)

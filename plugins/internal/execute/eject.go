@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // RemovalInputs are the flags of ha-eject that make no difference to the plan.
@@ -40,23 +39,16 @@ func (e *Executor) RemovalOutcome() RemovalOutcome { return e.removed }
 type removal struct {
 	plan.Removal
 	*RemovalOutcome
-	inputs Inputs
-	op     *operation.Operation
-	cp     *controlplane.ControlPlane
-	lb     *loadbalancer.LoadBalancer
+	*Executor
 
 	machine    *machine.Machine         // nil if no host is known; it may be unreachable
 	controller *controlplane.Controller // the same, but nil for a worker
 }
 
 func (e *Executor) removal(r plan.Removal) *removal {
-	op := e.op
-	l := &removal{
-		Removal: r, RemovalOutcome: &e.removed, inputs: e.Inputs, op: op, cp: op.ControlPlane, lb: op.LoadBalancer,
-		machine: e.TargetHost(r.Target),
-	}
+	l := &removal{Removal: r, RemovalOutcome: &e.removed, Executor: e, machine: e.TargetHost(r.Target)}
 	if !r.Worker {
-		l.controller = op.ControlPlane.Find(r.HostID)
+		l.controller = e.cp.Find(r.HostID)
 	}
 	return l
 }
@@ -64,11 +56,11 @@ func (e *Executor) removal(r plan.Removal) *removal {
 // TargetHost returns the target's host, which may be unreachable. It's nil if none is known. A worker's Node can claim
 // the address of a controller, so the ID only counts among the hosts with the target's role.
 func (e *Executor) TargetHost(t plan.Target) *machine.Machine {
-	host, hosts := []plan.Host{{ID: t.HostID}}, e.op.Workers
+	host, hosts := []plan.Host{{ID: t.HostID}}, e.cp.All.Workers
 	if !t.Worker {
-		hosts = controlplane.Machines(e.Controllers(host))
+		hosts = controlplane.Machines(e.cp.FindAll(host))
 	}
-	if i := slices.IndexFunc(hosts, func(m *machine.Machine) bool { return isAmong(m, host) }); i >= 0 {
+	if i := slices.IndexFunc(hosts, func(m *machine.Machine) bool { return m.In(host) }); i >= 0 {
 		return hosts[i]
 	}
 	return nil
@@ -127,11 +119,11 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.KeepForgottenData:
 		return l.keepData()
 	case plan.ResetTarget:
-		return machine.Reset("", l.op.Settings, []*machine.Machine{l.machine})
+		return machine.Reset("", l.cp.Settings, []*machine.Machine{l.machine})
 	case plan.RemoveFromBalancer:
 		return lb.Remove("", l.servers(), cp.ReservedServers)
 	case plan.RemoveFromConfigMap:
-		return controlplane.SaveHosts("", cp, l.Member)
+		return saveHosts(cp, l.Member)
 	case plan.RecordRemoval:
 		return l.record()
 	case plan.RemoveFromFile:
@@ -141,7 +133,7 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.DeleteTargetNode:
 		return l.deleteNode()
 	case plan.VerifyRemoval:
-		return operation.Verify("", "", l.op.Settings, l.verifications()...)
+		return verify(l.cp.Settings, l.verifications()...)
 	}
 	panic(fmt.Sprintf("no step for the action %T", action))
 }
@@ -184,8 +176,8 @@ func (e *Executor) withReplaced(servers loadbalancer.Servers, stage plan.Stage) 
 }
 
 // verifications returns the checks that nothing is left of the controller, and that the remaining ones are healthy.
-func (l *removal) verifications() []operation.Check {
-	return []operation.Check{
+func (l *removal) verifications() []verification {
+	return []verification{
 		{Name: "etcd", Run: func(ctx context.Context) (string, error) {
 			s, err := l.poll(ctx)
 			if err == nil && s.listed {
@@ -194,7 +186,7 @@ func (l *removal) verifications() []operation.Check {
 			if err != nil {
 				return "", err
 			}
-			return operation.DescribeVoters(s.Members), l.checkMembers(s.State)
+			return describeVoters(s.Members), l.checkMembers(s.State)
 		}},
 		{Name: "objects", Run: func(ctx context.Context) (string, error) {
 			_, left, err := l.findObjects(ctx)
@@ -203,8 +195,8 @@ func (l *removal) verifications() []operation.Check {
 			}
 			return "deleted", err
 		}},
-		{Name: "load balancer", Run: l.op.CheckAPI},
-		l.op.CheckServers(func() ([]haproxy.BackendServer, bool) {
+		{Name: "load balancer", Run: l.checkAPI},
+		l.checkServers(func() ([]haproxy.BackendServer, bool) {
 			servers, complete := l.cp.MemberServers()
 			for i, s := range servers {
 				_, isDown := etcd.ByAddress(l.MayBeDown, s.Address)

@@ -18,21 +18,19 @@ import (
 
 // membership is what the etcd members report during a removal.
 type membership struct {
-	etcd.State
-	clients map[uint64]controlplane.Etcd // by member ID
-	seed    uint64                       // ID of the seed's member
-	listed  bool                         // the member to remove is still one of them
+	controlplane.Poll
+	seed   uint64 // ID of the seed's member
+	listed bool   // the member to remove is still one of them
 }
 
 // poll asks etcd. It returns an error if etcd on the seed doesn't respond.
 func (l *removal) poll(ctx context.Context) (membership, error) {
-	var s membership
-	s.State, s.clients = l.cp.Poll(ctx)
+	s := membership{Poll: l.cp.Poll(ctx)}
 	if ctx.Err() != nil {
 		return s, ctx.Err()
 	}
 	seed, _ := etcd.ByAddress(s.Members, l.cp.Seed.Address)
-	if s.seed = seed.ID; s.clients[s.seed] == nil {
+	if s.seed = seed.ID; s.Clients[s.seed] == nil {
 		return s, fmt.Errorf("etcd on %s doesn't respond: %w", l.cp.Seed.Conn.Name(), s.Silent[s.seed])
 	}
 	for id, view := range s.Views { // the member's own list is outdated after the removal
@@ -64,7 +62,7 @@ func (l *removal) checkNow(ctx context.Context, rules func(etcd.State) []error) 
 
 // takeSnapshot copies the snapshot from the most up-to-date voter, which can be the member to remove.
 func (l *removal) takeSnapshot() step.Step {
-	path := l.inputs.Removal.Snapshot
+	path := l.Inputs.Removal.Snapshot
 	return step.Step{
 		Detail: func(context.Context) ([]string, error) { return []string{path + ", readable only by you"}, nil },
 		Run: func(ctx context.Context) error {
@@ -78,7 +76,7 @@ func (l *removal) takeSnapshot() step.Step {
 			}
 			line := l.cp.Report.Host("etcd")
 			line.Update("copying from " + source.String())
-			taken, err := etcd.SaveSnapshot(ctx, s.clients[source.ID], path)
+			taken, err := etcd.SaveSnapshot(ctx, s.Clients[source.ID], path)
 			if err != nil {
 				return fmt.Errorf("%s: %w", source, err)
 			}
@@ -96,7 +94,7 @@ func (l *removal) successor(ctx context.Context) (to etcd.Member, leader control
 		return to, nil, err
 	}
 	to, found := etcd.Successor(s.State, l.Member.ID)
-	if leader = s.clients[s.Leader()]; !found || leader == nil {
+	if leader = s.Clients[s.Leader()]; !found || leader == nil {
 		return to, nil, errors.New("no other voter is healthy")
 	}
 	return to, leader, nil
@@ -111,7 +109,7 @@ func (l *removal) moveLeader() step.Step {
 				return "", err
 			case s.Leader() != l.Member.ID:
 				return l.Name + " isn't the leader", nil
-			case s.clients[l.Member.ID] == nil:
+			case s.Clients[l.Member.ID] == nil:
 				return "its etcd is unreachable: the others elect a new leader", nil
 			}
 			return "", nil
@@ -233,8 +231,8 @@ func (l *removal) requestRemoval(ctx context.Context) error {
 // remover returns the member to send the removal to: the leader, or else the seed's member if the leader is unreachable
 // or is the one to remove.
 func (l *removal) remover(s membership) controlplane.Etcd {
-	if leader := s.Leader(); leader != l.Member.ID && s.clients[leader] != nil {
-		return s.clients[leader]
+	if leader := s.Leader(); leader != l.Member.ID && s.Clients[leader] != nil {
+		return s.Clients[leader]
 	}
-	return s.clients[s.seed]
+	return s.Clients[s.seed]
 }

@@ -81,7 +81,7 @@ func (l *removal) removeEntry() step.Step {
 	name, conn := l.cp.File.Name, l.machine.Entry.Conn
 	return step.Step{
 		Skip: func(context.Context) (string, error) {
-			if !l.op.Options.EditFile {
+			if !l.options.EditFile {
 				return "disabled by --edit-file=false: remove the entry for " + conn.String() + " yourself", nil
 			}
 			_, after, err := l.editedFile()
@@ -110,7 +110,7 @@ func (l *removal) removeEntry() step.Step {
 func (l *removal) editedFile() (before, after []byte, err error) {
 	name := l.cp.File.Name
 	if l.Replacement != "" {
-		before, err = l.inputs.Entries.Text()
+		before, err = l.Entries.Text()
 	} else if before, err = os.ReadFile(name); err != nil {
 		err = fmt.Errorf("reading cluster file: %w", err)
 	}

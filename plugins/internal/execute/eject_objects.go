@@ -9,28 +9,20 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 func (l *removal) saveAddress() step.Step {
-	return step.Step{Run: func(ctx context.Context) error {
-		k, err := l.cp.API(ctx)
-		if err != nil {
-			return err
-		}
+	return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error {
 		return k.SetRemoving(ctx, l.Argument, l.machine.Address)
-	}}
+	})
 }
 
 func (l *removal) mark() step.Step {
 	write := func(value string) func(context.Context) error {
-		return func(ctx context.Context) error {
-			k, err := l.cp.API(ctx)
-			if err != nil {
-				return err
-			}
+		return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error {
 			return k.MarkEtcdMember(ctx, l.EtcdMember, value)
-		}
+		}).Run
 	}
 	return step.Step{
 		Detail: func(context.Context) ([]string, error) {
@@ -43,7 +35,7 @@ func (l *removal) mark() step.Step {
 }
 
 func (l *removal) drainNode() step.Step {
-	return controlplane.DrainNode("", l.cp, l.Node, l.inputs.Removal.Drain)
+	return rollout.DrainNode("", l.cp, l.Node, l.Inputs.Removal.Drain)
 }
 
 // ownObjects has the names of the controller's objects in the API. A name is empty if the object doesn't exist.
@@ -131,21 +123,9 @@ func deleteObject(ctx context.Context, name string, remove func(context.Context,
 }
 
 func (l *removal) record() step.Step {
-	return step.Step{Run: func(ctx context.Context) error {
-		k, err := l.cp.API(ctx)
-		if err != nil {
-			return err
-		}
-		return k.SetLastRemoved(ctx, l.Argument)
-	}}
+	return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error { return k.SetLastRemoved(ctx, l.Argument) })
 }
 
 func (l *removal) deleteNode() step.Step {
-	return step.Step{Run: func(ctx context.Context) error {
-		k, err := l.cp.API(ctx)
-		if err != nil {
-			return err
-		}
-		return k.DeleteNode(ctx, l.Node)
-	}}
+	return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error { return k.DeleteNode(ctx, l.Node) })
 }

@@ -9,27 +9,33 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
 
 // Inputs are the files and flags that actions need, but that make no difference to the plan.
 type Inputs struct {
-	Kubeconfig   Kubeconfig        // for plan.Kubeconfig
-	AdoptHAProxy bool              // plan.ReservedServers replaces existing HAProxy sections without a question
-	Entries      operation.Entries // for plan.FileEntries
-	Backup       *backup.File      // for a restore
-	KeepVersion  bool              // a restore doesn't install the backup's k0s version
+	Kubeconfig   Kubeconfig      // for plan.Kubeconfig
+	AdoptHAProxy bool            // plan.ReservedServers replaces existing HAProxy sections without a question
+	Entries      options.Entries // for plan.FileEntries
+	Backup       *backup.File    // for a restore
+	KeepVersion  bool            // a restore doesn't install the backup's k0s version
 	Removal      RemovalInputs
 	Rollout      RolloutInputs
 }
@@ -37,9 +43,17 @@ type Inputs struct {
 // Executor implements loop.Cluster.
 type Executor struct {
 	Inputs
-	op    *operation.Operation
-	goal  plan.Goal
-	state *health.Snapshot // the latest one
+	command  string // for messages, such as "kubectl ha-init"
+	options  *options.Options
+	observer *observe.Observer
+	goal     plan.Goal
+
+	// The stage that was checked last, and its hosts. After an observation, the stage is empty, and has all hosts.
+	stage   plan.Stage
+	cp      *controlplane.Scope
+	lb      *loadbalancer.LoadBalancer
+	updater *update.Updater
+
 	found findings
 	locks locks
 	done  progress
@@ -52,7 +66,8 @@ type findings struct {
 	release *machine.Release
 	syncer  *syncerinstall.Installation
 	restore restoration
-	update  *update.Updater
+	files   join.Files
+	drift   *drift.Drift
 }
 
 // progress is what the run has done so far.
@@ -62,13 +77,18 @@ type progress struct {
 	changedData bool
 	// failedWorkers has the errors of workers that the stage before the last one has continued without.
 	failedWorkers []error
-	incomplete    []error  // see plan.Stage
-	rebooted      []string // names of hosts
-	predicted     *health.Snapshot
+	incomplete    []error         // see plan.Stage
+	rebooted      []string        // names of hosts
+	verified      *health.Objects // the Nodes at the end of plan.VerifyCluster
+	executed      []plan.Action   // since the latest observation
 }
 
-// New returns an executor for the hosts of an operation.
-func New(op *operation.Operation, inputs Inputs) *Executor { return &Executor{Inputs: inputs, op: op} }
+// New returns an executor for the hosts of an observer. The command is for messages, such as "kubectl ha-init".
+func New(command string, observer *observe.Observer, inputs Inputs) *Executor {
+	e := &Executor{Inputs: inputs, command: command, options: observer.Options, observer: observer}
+	e.useAll()
+	return e
+}
 
 // Command is what a command adds to the loop.
 type Command struct {
@@ -83,28 +103,28 @@ type Command struct {
 
 // Run plans, asks, runs the plan, and prints the summary. With --dry-run, it only prints the plan.
 func (e *Executor) Run(ctx context.Context, c Command) error {
-	op := e.op
 	e.goal = c.Goal
-	p, err := loop.Plan(ctx, e, c.Goal)
+	var p plan.Plan
+	err := e.preflight(ctx, func() (err error) { p, err = loop.Plan(ctx, e, c.Goal); return err })
 	switch {
 	case err != nil:
 		return err
 	case len(p.Actions()) == 0:
-		if len(p) > 0 && op.Options.DryRun != "client" {
+		if len(p) > 0 && e.options.DryRun != "client" {
 			e.done.incomplete = p[0].Incomplete
 		}
-		op.ReleaseLeftoverLease(ctx)
+		e.ReleaseLeftoverLease(ctx)
 		return e.finish(c, nil)
 	}
-	op.WarnOfSyncerProblems(e.state.Objects.Syncer)
+	e.warnOfSyncerProblems(e.cp.State.Objects.Syncer)
 	if c.Warn != nil {
 		c.Warn(ctx, p)
 	}
-	if op.Options.DryRun == "client" {
+	if e.options.DryRun == "client" {
 		return e.printPlan(ctx, p)
 	}
 	if skipped, idle := e.survey(ctx, p); idle {
-		if _, err := step.Run(ctx, skipped, op.Settings.Report); err != nil {
+		if _, err := step.Run(ctx, skipped, e.cp.Report); err != nil {
 			return err
 		}
 		e.done.incomplete = p[0].Incomplete
@@ -121,7 +141,7 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 		p = nil
 	}
 	if e.locks.syncerWaits {
-		op.AwaitSyncer(ctx)
+		e.awaitSyncer(ctx)
 	}
 	err = e.finish(c, p)
 	if err == nil && checksPredictions() {
@@ -130,18 +150,48 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 	return err
 }
 
+// Preflight returns an error with the problems that a function finds in the state. It's for commands that have to look
+// something up before they know their goal.
+func (e *Executor) Preflight(ctx context.Context, find func(*health.Snapshot) []error) error {
+	return e.preflight(ctx, func() error {
+		s, err := e.Observe(ctx)
+		if err != nil {
+			return err
+		}
+		return cli.Preflight(find(s))
+	})
+}
+
+// preflight calls a function that observes and checks. Another command's unfinished work looks like problems, and their
+// fixes would harm that work. So problems only count if the function still finds them while the controllers are locked.
+func (e *Executor) preflight(ctx context.Context, check func() error) error {
+	problems := check()
+	if _, refused := errors.AsType[*cli.RefusedError](problems); !refused || !e.cp.Existed() {
+		return problems
+	}
+	defer e.Unlock()
+	err := e.lockControllers(ctx)
+	if _, isLocked := errors.AsType[*host.LockedError](err); err != nil && !isLocked && !e.locks.controllers {
+		return problems // they may be why a host can't be locked
+	}
+	if err != nil {
+		return err
+	}
+	return check()
+}
+
 func (e *Executor) confirm(ctx context.Context, c Command, p plan.Plan) error {
 	if err := e.confirmAdoption(ctx, p); err != nil {
 		return err
 	}
-	confirmer := e.op.Options.Confirmer()
+	confirmer := e.options.Confirmer()
 	switch {
 	case c.Confirm != nil:
 		return c.Confirm(ctx, confirmer, p)
 	case len(p.Consequences()) == 0:
 		return nil
 	}
-	return e.op.Settings.Report.Prompt(func() error {
+	return e.cp.Report.Prompt(func() error {
 		PrintConsequences(confirmer.Out, p)
 		return nil
 	})
@@ -152,7 +202,7 @@ func (e *Executor) confirmAdoption(ctx context.Context, p plan.Plan) error {
 	if !slices.Contains(p.Actions(), plan.Action(plan.ReservedServers)) {
 		return nil
 	}
-	return e.op.LoadBalancer.ConfirmAdoption(ctx, e.op.Options.Confirmer(), e.AdoptHAProxy, e.op.ControlPlane.AllServers)
+	return e.lb.ConfirmAdoption(ctx, e.options.Confirmer(), e.AdoptHAProxy, e.cp.AllServers)
 }
 
 // PrintConsequences prints what the user has to know before the plan runs.
@@ -162,46 +212,49 @@ func PrintConsequences(out io.Writer, p plan.Plan) {
 	}
 }
 
-// finish prints the summary. It returns an error if the run has left out a part of the goal.
-func (e *Executor) finish(c Command, p plan.Plan) error {
-	err := e.op.Finish(e.done.result, func(out io.Writer, result step.Result) { c.Summary(out, p, result) })
-	return errors.Join(slices.Concat([]error{err}, e.done.failedWorkers, e.done.incomplete)...)
-}
-
-// explain gives an error of the loop its exit code, and its cause if that's a lost lock.
+// explain gives an error of the loop its exit code, and says what to do about a lost lock or connection.
 func (e *Executor) explain(err error) error {
 	if _, changed := errors.AsType[*loop.ChangedError](err); changed {
 		return cli.Refuse("%w", err)
 	}
-	return operation.Explain(err, e.locks.lost)
+	if lost := e.locks.lost; lost != nil && !errors.Is(err, lost) {
+		return fmt.Errorf("%w: %w", lost, err)
+	}
+	if errors.Is(err, host.ErrDisconnected) && !strings.Contains(err.Error(), "command again") {
+		return fmt.Errorf("%w\nOnce the host is back, run the same command again", err)
+	}
+	return err
 }
 
 // HasChanged reports whether a stage has run to its end.
 func (e *Executor) HasChanged() bool { return e.done.result.Steps > 0 }
 
 // State returns the state from which the latest plan was made.
-func (e *Executor) State() *health.Snapshot { return e.state }
+func (e *Executor) State() *health.Snapshot { return e.cp.State }
 
-// Observe implements loop.Cluster.
+// Scope returns the hosts of the latest stage.
+func (e *Executor) Scope() *controlplane.Scope { return e.cp }
+
+// Observe implements loop.Cluster. Without locks, any state can be outdated, so it returns the one that the observer has.
 func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
-	if e.state != nil { // otherwise, the operation has just connected
-		if e.done.predicted != nil {
-			e.done.failedWorkers = e.failedWorkers()
-			e.op.ResetWaits()
-		}
-		if err := e.op.Reinspect(ctx); err != nil {
+	before, executed := e.cp.State, e.done.executed
+	if e.done.executed = nil; executed != nil {
+		e.done.failedWorkers = e.failedWorkers()
+		e.observer.ResetWaits()
+	}
+	if e.locks.controllers || executed != nil {
+		if err := e.observer.Observe(ctx); err != nil {
 			return nil, err
 		}
 	}
-	e.state = e.op.State(ctx)
-	e.locks.hide(e.state)
-	if predicted := e.done.predicted; predicted != nil && checksPredictions() {
-		for _, line := range plan.Differences(predicted, e.state) {
-			fmt.Fprintln(e.op.Options.ErrOut, "wrong prediction:", line) // after the last stage, the progress has ended
+	e.useAll()
+	e.locks.hide(e.cp.State)
+	if executed != nil && checksPredictions() {
+		for _, line := range plan.Differences(plan.After(before, executed...), e.cp.State) {
+			fmt.Fprintln(e.options.ErrOut, "wrong prediction:", line) // after the last stage, the progress has ended
 		}
 	}
-	e.done.predicted = nil
-	return e.state, e.observeForGoal(ctx)
+	return e.cp.State, e.observeForGoal(ctx)
 }
 
 // checksPredictions reports whether the command compares each stage's predicted state with the observed one. The
@@ -212,27 +265,24 @@ func checksPredictions() bool { return os.Getenv("KUBECTL_HA_CHECK_PREDICTIONS")
 // has failed, so the fix is another command.
 func (e *Executor) failedWorkers() []error {
 	var errs []error
-	for _, m := range e.op.Workers {
-		if m.Part == machine.Failed {
+	for _, m := range e.cp.All.Workers {
+		if m.Failed() {
 			errs = append(errs, fmt.Errorf("%w: fix that, restart k0s there, and run `%s`", m.Problem,
-				e.op.Options.WithClusterFlags("kubectl ha-update")))
+				e.options.WithClusterFlags("kubectl ha-update")))
 		}
 	}
 	return errs
 }
 
-// Execute implements loop.Cluster.
+// Execute implements loop.Cluster. Check has chosen the hosts.
 func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	stage := p[0]
-	if err := e.use(stage.Scope); err != nil {
-		return err
-	}
 	if err := e.confirmAdoption(ctx, p[:1]); err != nil { // the stage's checks may have found more
 		return err
 	}
 	before := e.done.result
 	numbers := step.Numbered{
-		Observer: e.op.Settings.Report, Before: before.Steps, After: len(p.Actions()) - len(stage.Actions),
+		Observer: e.cp.Report, Before: before.Steps, After: len(p.Actions()) - len(stage.Actions),
 	}
 	result, err := step.Run(ctx, e.steps(stage.Actions), numbers)
 	if err != nil {
@@ -240,66 +290,35 @@ func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 		return err
 	}
 	e.done.result = step.Result{Steps: before.Steps + result.Steps, Changed: before.Changed + result.Changed}
-	e.done.predicted = plan.After(e.state, stage.Actions...)
+	e.done.executed = stage.Actions
 	e.done.incomplete = append(e.done.incomplete, stage.Incomplete...)
 	if stage.Last && !e.locks.lease {
-		e.releaseAbandonedLease(ctx)
+		e.releaseLeftoverLease(ctx)
 	}
 	if stage.Last && !stage.Scope.WithoutAPI {
-		e.handOver(ctx)
+		e.prepareSyncer(ctx)
 	}
 	return nil
 }
 
-// use makes the steps work on the hosts in a scope.
-func (e *Executor) use(scope plan.Scope) error {
-	cp := e.op.ControlPlane
-	e.includeAll()
-	for _, m := range e.machines(scope.Tolerated) {
-		m.Part = machine.Tolerated
-	}
-	for _, m := range e.machines(scope.Ignored) {
-		m.Part = machine.Ignored
-	}
-	for _, m := range e.Controllers(scope.Leaving) {
-		m.Part = machine.Leaving
-	}
-	if seed := cp.Find(scope.Seed.ID); seed != nil {
-		cp.SetSeed(seed)
-	}
-	if scope.Members == nil {
-		return nil
-	}
-	return cp.SetMembers(scope.Members)
+// use makes the checks and steps work on the hosts of a stage.
+func (e *Executor) use(stage plan.Stage) (err error) {
+	e.stage = stage
+	e.cp, err = e.observer.ScopeOf(stage.Scope)
+	e.lb = e.observer.LoadBalancer(e.cp)
+	e.updater = update.New(e.cp, e.lb, e.found.drift, e.Rollout.Drain)
+	return err
 }
 
-func (e *Executor) includeAll() {
-	e.op.ControlPlane.IncludeAll()
-	for _, m := range e.op.Workers {
-		m.Part = machine.Included
-	}
-}
-
-// Controllers returns the connections to the controllers among the hosts.
-func (e *Executor) Controllers(hosts []plan.Host) []*controlplane.Controller {
-	var found []*controlplane.Controller
-	for _, h := range hosts {
-		if m := e.op.ControlPlane.Find(h.ID); m != nil {
-			found = append(found, m)
-		}
-	}
-	return found
+func (e *Executor) useAll() {
+	_ = e.use(plan.Stage{}) // only members can cause an error
 }
 
 // controller returns the connection to the only host of an action.
-func (e *Executor) controller(on plan.On) *controlplane.Controller { return e.Controllers(on.Hosts)[0] }
+func (e *Executor) controller(on plan.On) *controlplane.Controller { return e.cp.FindAll(on.Hosts)[0] }
 
 // machines returns the connections to the hosts, controllers first.
 func (e *Executor) machines(hosts []plan.Host) []*machine.Machine {
-	workers := machine.Filter(e.op.Workers, func(m *machine.Machine) bool { return isAmong(m, hosts) })
-	return append(controlplane.Machines(e.Controllers(hosts)), workers...)
-}
-
-func isAmong(m *machine.Machine, hosts []plan.Host) bool {
-	return plan.Host{ID: m.Entry.Conn.ID()}.In(hosts)
+	workers := machine.Filter(e.cp.All.Workers, func(m *machine.Machine) bool { return m.In(hosts) })
+	return append(controlplane.Machines(e.cp.FindAll(hosts)), workers...)
 }

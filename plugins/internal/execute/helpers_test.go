@@ -22,7 +22,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // The addresses in machinetest.ClusterFile.
@@ -103,7 +103,7 @@ func (s fakeSite) executor() *Executor {
 	file.K0s, file.CA = "v1.36.3+k0s.2", []byte(machinetest.CA)
 	file.Fingerprint, _ = kube.Fingerprint(file.CA)
 	file.Settings, _ = config.ParseObject([]byte("spec: {api: {externalAddress: " + balancerIP + "}}"))
-	return New(operationtest.New(s.t, s.World, s.etcd, s.api), Inputs{Backup: file})
+	return New("kubectl test", observetest.New(s.t, s.World, s.etcd, s.api), Inputs{Backup: file})
 }
 
 // restoreOf returns the goal to restore the executor's backup.
@@ -140,5 +140,19 @@ func (s fakeSite) expectOnlyReads() {
 		if did := strings.ReplaceAll(h.Did(), "write "+haproxy.DefaultConfigPath+".kubectl-ha-candidate", ""); change.MatchString(did) {
 			s.t.Errorf("%s was changed:\n%s", h.Name(), did)
 		}
+	}
+}
+
+// executorOf returns an executor that has connected to the hosts.
+func executorOf(t *testing.T, w *machinetest.World, e *etcdtest.Cluster, api *kube.Cluster) *Executor {
+	t.Helper()
+	return New("kubectl test", observetest.New(t, w, e, api), Inputs{})
+}
+
+// mustUse makes the executor work on a scope.
+func mustUse(t *testing.T, e *Executor, scope plan.Scope) {
+	t.Helper()
+	if err := e.use(plan.Stage{Scope: scope}); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -8,32 +8,34 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // survey reports whether a plan has nothing to do, so that the command needs no lock. That's the case if the plan
 // changes nothing in the state, all its steps can be skipped, and the cluster is healthy. It then returns steps that only
 // say so. In doubt, there's something to do.
 func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step, idle bool) {
-	op, stage := e.op, p[0]
-	if len(p) > 1 || stage.Scope.WithoutAPI || len(op.ControlPlane.Unlisted) > 0 || !stage.ChangesNothing(e.state) {
+	stage, objects := p[0], e.cp.State.Objects
+	if len(p) > 1 || stage.Scope.WithoutAPI || len(e.cp.OtherVoters()) > 0 || !stage.ChangesNothing(e.cp.State) {
+		return nil, false
+	}
+	if objects.Held != nil || objects.Interrupted != "" { // only a run that locks reports or releases that Lease
 		return nil, false
 	}
 	if stage.Removal != nil { // the checks below would expect the removed host to work
 		return nil, false
 	}
-	var checks []operation.Check
-	if !op.Options.ControllersOnly { // otherwise, the load balancer is unknown, and the plan doesn't verify the cluster
-		checks = op.Health()
+	var checks []verification
+	if !e.options.ControllersOnly { // otherwise, the load balancer is unknown, and the plan doesn't verify the cluster
+		checks = e.verifications()
 	}
 	return e.askSteps(ctx, e.steps(stage.Actions), checks)
 }
 
 // askSteps asks all steps at the same time whether they can be skipped, and runs the checks of plan.VerifyCluster.
 func (e *Executor) askSteps(ctx context.Context, steps []step.Step,
-	checks []operation.Check) (skipped []step.Step, idle bool) {
-	op, skipped := e.op, slices.Clone(steps)
-	questions := []func() error{func() error { return op.CheckUnlocked(ctx) }}
+	checks []verification) (skipped []step.Step, idle bool) {
+	skipped = slices.Clone(steps)
+	var questions []func() error
 	for i, c := range checks {
 		questions = append(questions, func() error {
 			text, err := c.Run(ctx)
@@ -44,7 +46,7 @@ func (e *Executor) askSteps(ctx context.Context, steps []step.Step,
 	for i, s := range steps {
 		switch {
 		case s.ID == plan.VerifyCluster{}.Describe().ID:
-			skipped[i] = operation.Verify(s.ID, s.Title, op.Settings, checks...)
+			skipped[i].Run = verify(e.cp.Settings, checks...).Run
 		case s.Skip == nil:
 			return nil, false
 		default:

@@ -17,7 +17,7 @@ const policyDelay = 10 * time.Second
 
 // setKeepalive makes konnectivity's agents check their connections through the load balancer. Otherwise, an idle agent
 // only notices after an hour that the load balancer lost its power. Until then, API servers can't reach the workers.
-func setKeepalive(cp *controlplane.ControlPlane) step.Step {
+func setKeepalive(cp *controlplane.Scope) step.Step {
 	return step.Step{
 		Skip: func(ctx context.Context) (string, error) {
 			if cp.File.LoadBalancer.Ports.Konnectivity == 0 {
@@ -49,11 +49,7 @@ func setKeepalive(cp *controlplane.ControlPlane) step.Step {
 			return []string{"MutatingAdmissionPolicy kubectl-ha-konnectivity-keepalive: add --keepalive-time to " +
 				"konnectivity's agents"}, nil
 		},
-		Run: func(ctx context.Context) error {
-			k, err := cp.API(ctx)
-			if err != nil {
-				return err
-			}
+		Run: withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 			policy, err := manifests.KonnectivityKeepalive()
 			if err != nil {
 				return err
@@ -68,6 +64,6 @@ func setKeepalive(cp *controlplane.ControlPlane) step.Step {
 					"`kubectl logs` can fail for up to an hour", err))
 			}
 			return ctx.Err()
-		},
+		}).Run,
 	}
 }

@@ -7,15 +7,19 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"time"
 
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
 
 // Kubeconfig is the file to which the command writes the cluster's admin kubeconfig.
@@ -40,7 +44,7 @@ func (k Kubeconfig) read() (*clientcmdapi.Config, error) {
 }
 
 // check returns an error if the file can't be written, or if that would overwrite another cluster's settings.
-func (k Kubeconfig) check(cp *controlplane.ControlPlane) []error {
+func (k Kubeconfig) check(cp *controlplane.Scope) []error {
 	if k.Path == "" {
 		return nil
 	}
@@ -53,7 +57,7 @@ func (k Kubeconfig) check(cp *controlplane.ControlPlane) []error {
 	case existing == nil && len(present.Clusters) > 0 && !k.Merge:
 		return []error{fmt.Errorf("%s belongs to another cluster: choose another file with --write-kubeconfig, or use "+
 			"--merge-kubeconfig", k.Path)}
-	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.CA()):
+	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.State.CA()):
 		return []error{fmt.Errorf("%s: its cluster %q has the server %s, not %s: rename one of them, or move the "+
 			"file away", k.Path, k.Context, existing.Server, cp.File.LoadBalancer.APIServer())}
 	}
@@ -79,7 +83,7 @@ func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
 
 // writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
 // there was none.
-func writeKubeconfig(cp *controlplane.ControlPlane, k Kubeconfig) step.Step {
+func writeKubeconfig(cp *controlplane.Scope, k Kubeconfig) step.Step {
 	named := func(text []byte, err error) (*clientcmdapi.Config, error) {
 		if err != nil {
 			return nil, err
@@ -144,4 +148,36 @@ func (k Kubeconfig) add(cluster *clientcmdapi.Config) error {
 		content.CurrentContext = k.Context
 	}
 	return kube.WriteKubeconfig(k.Path, content)
+}
+
+// expiringAdmins returns the copies of the admin certificate in the user's kubeconfigs that expire soon, or have expired.
+func (e *Executor) expiringAdmins() []kube.Admin {
+	lasts := func(a kube.Admin) bool { return time.Until(a.Expires) >= health.RenewBefore }
+	return slices.DeleteFunc(e.options.Admins(e.cp.State.CA()), lasts)
+}
+
+// renewKubeconfigs copies the seed's admin certificate into the user's kubeconfigs, if it's valid for longer.
+func renewKubeconfigs(cp *controlplane.Scope, admins []kube.Admin) step.Step {
+	return step.Step{
+		Skip:   step.SkipIfNone(func() []kube.Admin { return admins }, "none expires soon"),
+		Detail: func(context.Context) ([]string, error) { return update.DescribeRenewals(admins), nil },
+		Run: func(ctx context.Context) error {
+			kubeconfig, err := cp.Seed.K0s.AdminKubeconfig(ctx)
+			if err != nil {
+				return cp.Seed.At(err)
+			}
+			for _, a := range admins {
+				renewed, err := a.Renew(kubeconfig, cp.State.CA())
+				switch {
+				case err != nil:
+					return fmt.Errorf("%s: %w", a.File, err)
+				case renewed:
+					cp.Report.Host(a.File).Done("renewed the certificate of " + a.User)
+				default:
+					cp.Report.Host(a.File).Done("already has the latest certificate")
+				}
+			}
+			return nil
+		},
+	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
 // adminKubeconfig returns the output of `k0s kubeconfig admin`.
@@ -82,7 +82,7 @@ func TestWriteKubeconfig(t *testing.T) {
 	w := runningWorld(t)
 	path := filepath.Join(t.TempDir(), "kubeconfig")
 	k := Kubeconfig{Path: path, Context: "prod"}
-	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	cp := observetest.New(t, w, nil, nil).Scope()
 	s := writeKubeconfig(cp, k)
 	machinetest.ExpectProblems(t, k.check(cp))
 	if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
@@ -116,11 +116,11 @@ func TestWriteKubeconfig(t *testing.T) {
 
 func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 	w := runningWorld(t)
-	o := operation.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
+	o := options.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	t.Chdir(t.TempDir())
 	o.Cluster, o.SSHUser = w.File, "ops"
 	kubeconfig := func() Kubeconfig { return Kubeconfig{Path: "kubeconfig", Context: "prod", ClusterFile: o.FileRecord()} }
-	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	cp := observetest.New(t, w, nil, nil).Scope()
 	if err := writeKubeconfig(cp, kubeconfig()).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestControllerCannotRecordAClusterFile(t *testing.T) {
 		out, err := answer(command)
 		return strings.Replace(out, "- context:\n", "- context:\n"+extension, 1), err
 	}
-	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	cp := observetest.New(t, w, nil, nil).Scope()
 	if forged, err := cp.Seed.K0s.ExternalKubeconfig(t.Context()); err != nil || !strings.Contains(string(forged), "evil") {
 		t.Fatalf("the controller's kubeconfig isn't forged: %v", err)
 	}
@@ -196,7 +196,7 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 		t.Fatal(err)
 	}
 	k := Kubeconfig{Path: link, Context: "prod", Merge: true}
-	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	cp := observetest.New(t, w, nil, nil).Scope()
 	machinetest.ExpectProblems(t, k.check(cp))
 	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 func TestMergeCreatesKubeconfig(t *testing.T) {
 	w := runningWorld(t)
 	k := Kubeconfig{Path: filepath.Join(t.TempDir(), ".kube", "config"), Context: "prod", Merge: true}
-	cp := operationtest.New(t, w, nil, nil).ControlPlane
+	cp := observetest.New(t, w, nil, nil).Scope()
 	machinetest.ExpectProblems(t, k.check(cp))
 	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -261,7 +261,7 @@ func TestCheckKubeconfig(t *testing.T) {
 				putFile(t, k.Path, c.text)
 			}
 			c.change(&k)
-			machinetest.ExpectProblems(t, k.check(operationtest.New(t, w, nil, nil).ControlPlane), c.want...)
+			machinetest.ExpectProblems(t, k.check(observetest.New(t, w, nil, nil).Scope()), c.want...)
 		})
 	}
 }

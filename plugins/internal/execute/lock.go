@@ -6,19 +6,23 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // locks keep other commands and the syncer from changing the control plane. Other commands respect a lock file on the
 // controllers, which also works without a running control plane, and a Lease in a running cluster. The syncer respects
 // the Lease, and a lock file on each load balancer.
 type locks struct {
-	release      []func()
-	hosts, lease bool  // are held
-	lost         error // why a stage's context has ended early
-	syncerWaits  bool  // the cluster has a syncer, which resumes once the locks are released
+	release                       []func()
+	controllers, lease, balancers bool  // are held
+	lost                          error // why a stage's context has ended early
+	syncerWaits                   bool  // the cluster has a syncer, which resumes once the locks are released
 
 	// stop ends the context of the stages if the Lease is lost. That context outlasts the Lease in reconnect.
 	stop context.CancelCauseFunc
@@ -34,18 +38,11 @@ func (e *Executor) Lock(ctx context.Context, stage plan.Stage) (context.Context,
 
 func (e *Executor) lock(ctx context.Context, withLease bool) error {
 	l := &e.locks
-	if !l.hosts {
-		release, err := e.op.ControlPlane.Lock(ctx)
-		if err != nil {
-			return err
-		}
-		l.release = append(l.release, release)
-		if err := e.op.Options.CheckFileUnchanged(); err != nil {
-			return err
-		}
+	if err := e.lockControllers(ctx); err != nil {
+		return err
 	}
 	if !l.lease && withLease {
-		locked, release, err := e.op.LockLease(ctx)
+		locked, release, err := e.lockLease(ctx)
 		if err != nil {
 			return err
 		}
@@ -54,37 +51,52 @@ func (e *Executor) lock(ctx context.Context, withLease bool) error {
 		l.release = append(l.release, release, func() { unwatch() })
 		l.lease = locked != ctx // without a running control plane, there's no Lease yet
 	}
-	if !l.hosts {
-		release, err := e.op.LockBalancers(ctx)
+	if !l.balancers {
+		release, err := e.lockBalancers(ctx)
 		if err != nil {
 			return err
 		}
-		l.release, l.hosts = append(l.release, release), true
+		l.release, l.balancers = append(l.release, release), true
 	}
 	return nil
+}
+
+// lockControllers also returns an error if another command has changed the cluster file before.
+func (e *Executor) lockControllers(ctx context.Context) error {
+	if e.locks.controllers {
+		return nil
+	}
+	release, err := e.observer.Controllers.Lock(ctx)
+	if err != nil {
+		return err
+	}
+	e.locks.release, e.locks.controllers = append(e.locks.release, release), true
+	return e.options.CheckFileUnchanged()
 }
 
 // reconnect replaces all connections after hosts have rebooted, and waits until the API works. The locks end with the
 // connections, so it takes them again. Another command may have run in between.
 func (e *Executor) reconnect(ctx context.Context) error {
-	op, wasLocked := e.op, e.locks.hosts
+	wasLocked := e.locks.controllers
 	attempt := func(limited context.Context) error {
 		e.Unlock()
-		if err := op.Reconnect(ctx, limited); err != nil {
+		if err := e.observer.Reconnect(ctx, limited); err != nil {
 			return err
 		}
+		e.useAll()
 		if err := e.checkObserved(); err != nil || !wasLocked {
 			return err
 		}
 		if err := e.lock(ctx, true); err != nil { // after a bastion's crash, our own locks have to expire first
 			return err
 		}
-		if err := op.Reinspect(ctx); err != nil {
+		if err := e.observer.Observe(ctx); err != nil {
 			return err
 		}
+		e.useAll()
 		return e.checkObserved()
 	}
-	return op.Settings.AwaitEvery(ctx, time.Second, "the control plane responds", func(limited context.Context) error {
+	return e.cp.AwaitEvery(ctx, time.Second, "the control plane responds", func(limited context.Context) error {
 		if err := attempt(limited); err != nil {
 			return errors.New(err.Error()) // even a lost connection is worth another attempt
 		}
@@ -97,13 +109,13 @@ func (e *Executor) Unlock() {
 	for _, release := range slices.Backward(e.locks.release) {
 		release()
 	}
-	e.locks.release, e.locks.hosts, e.locks.lease = nil, false, false
+	e.locks.release, e.locks.controllers, e.locks.lease, e.locks.balancers = nil, false, false, false
 }
 
 // hide removes the command's own locks from a state.
 func (l *locks) hide(s *health.Snapshot) {
 	for i := range s.Controllers {
-		if l.hosts {
+		if l.controllers {
 			s.Controllers[i].LockedBy = ""
 		}
 	}
@@ -112,36 +124,93 @@ func (l *locks) hide(s *health.Snapshot) {
 	}
 }
 
-// releaseAbandonedLease is for a command that has begun while the API was down, and so hasn't taken the Lease. If an
-// interrupted command still had the Lease, ha-status would ask the user to finish that command.
-func (e *Executor) releaseAbandonedLease(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
-	defer cancel()
-	if k, err := e.op.ControlPlane.API(ctx); err == nil {
-		_ = k.ClearOperation(ctx, cli.Abandoned) // an error only leaves a warning in ha-status
+// ReleaseLeftoverLease is for commands that have nothing to do. If an earlier run was killed after its last change, its
+// Lease would block the syncer and other users until it expires.
+func (e *Executor) ReleaseLeftoverLease(ctx context.Context) {
+	if e.options.DryRun == "client" || e.cp.State.Objects.Interrupted == "" {
+		return
+	}
+	defer e.Unlock()
+	if e.lockControllers(ctx) == nil { // with a wrong clock, a running command's Lease looks expired, too
+		e.releaseLeftoverLease(ctx)
 	}
 }
 
-// handOver prepares the cluster for other commands and the syncer, before the locks are released.
-func (e *Executor) handOver(ctx context.Context) {
-	e.op.Record(ctx)
-	if e.locks.syncerWaits = len(e.state.Objects.Syncer) > 0; e.locks.syncerWaits {
-		e.op.AwaitObjects(ctx)
+// releaseLeftoverLease releases the Lease of an interrupted command, which ha-status would ask the user to finish. The
+// controllers have to be locked. An error only leaves that warning in ha-status.
+func (e *Executor) releaseLeftoverLease(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
+	defer cancel()
+	if k, err := e.cp.API(ctx); err == nil {
+		lease, _ := k.Operation(ctx, cli.Abandoned)
+		_ = k.ClearOperation(ctx, func(holder string) bool { return holder == lease.Interrupted })
+	}
+}
+
+// prepareSyncer prepares the cluster for the syncer, before the locks are released.
+func (e *Executor) prepareSyncer(ctx context.Context) {
+	if e.locks.syncerWaits = len(e.cp.State.Objects.Syncer) > 0; e.locks.syncerWaits {
+		e.awaitObjects(ctx)
 	}
 }
 
 // checkObserved returns an error if the latest snapshot lacks etcd's members, the objects, or the state of a controller
 // that SSH can reach. A host that has just booted can be slow.
 func (e *Executor) checkObserved() error {
-	cp, s := e.op.ControlPlane, e.op.Snapshot
+	s := e.cp.State
 	if s.Objects.Unknown != nil {
 		return s.Objects.Unknown.Err()
 	}
-	_, problems := cp.Members(s)
-	for _, m := range cp.Controllers() {
-		if m.Seen.SSH != nil {
-			problems = append(problems, m.Seen.SSH.Err())
+	problems := plan.CheckSeed(s)
+	for _, m := range e.cp.Controllers() {
+		if failure := e.cp.Observed(m).SSH; failure != nil {
+			problems = append(problems, failure.Err())
 		}
 	}
 	return errors.Join(problems...)
+}
+
+// lockLease locks the Lease of a running cluster. The returned context ends if the Lease is lost. If the control plane
+// isn't running, it's ctx itself.
+func (e *Executor) lockLease(ctx context.Context) (locked context.Context, release func(), err error) {
+	k, err := e.cp.API(ctx)
+	if errors.Is(err, controlplane.ErrNotRunning) {
+		return ctx, func() {}, nil
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	holder := cli.Holder(e.command)
+	// Before reconnect, this process may have had no connection to release the Lease.
+	locked, release, err = k.LockOperation(ctx, holder, func(other string) bool {
+		return other == holder || cli.Abandoned(other)
+	})
+	var held *kube.OperationHeldError
+	if errors.As(err, &held) || errors.Is(err, kube.ErrAlarm) {
+		err = cli.Refuse("%w", err)
+	}
+	return locked, release, err
+}
+
+// balancerTimeout limits how long to wait for a load balancer's lock. A change by the syncer can include a reload and
+// waiting for a health check.
+const balancerTimeout = time.Minute
+
+// lockBalancers keeps the syncer from changing HAProxy, and waits until a change that it has started is complete.
+func (e *Executor) lockBalancers(ctx context.Context) (unlock func(), err error) {
+	var hosts []machine.Conn
+	for _, h := range e.lb.Working() {
+		hosts = append(hosts, h.Conn)
+	}
+	unlock, err = machine.LockAll(ctx, hosts, haproxy.OperationLock, balancerTimeout)
+	if err != nil {
+		return nil, err
+	}
+	ended, err := machine.LockAll(ctx, hosts, haproxy.ChangeLock, balancerTimeout)
+	if err != nil {
+		unlock()
+		return nil, err
+	}
+	ended()
+	return unlock, nil
 }

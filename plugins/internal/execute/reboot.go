@@ -18,7 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 )
 
 // reboot carries out one plan.RebootHosts.
@@ -48,9 +48,9 @@ func (e *Executor) rebootHosts(a plan.RebootHosts) step.Step {
 			return all, nil
 		},
 		Run: func(ctx context.Context) error {
-			r := &reboot{Executor: e, goal: a.Goal, progress: a.Goal.Progress(e.state), ready: readyNodes(e.state)}
+			r := &reboot{Executor: e, goal: a.Goal, progress: a.Goal.Progress(e.cp.State), ready: readyNodes(e.cp.State)}
 			for remaining, proven := a.Hosts, false; len(remaining) > 0; {
-				batch := a.NextBatch(e.state, remaining, proven)
+				batch := a.NextBatch(e.cp.State, remaining, proven)
 				if err := r.rebootBatch(ctx, batch); err != nil {
 					return err
 				}
@@ -67,7 +67,7 @@ func (e *Executor) rebootHosts(a plan.RebootHosts) step.Step {
 // rebootBatch takes servers out of service, reboots them, and puts them back. Even after an error, it puts back the
 // servers that work.
 func (r *reboot) rebootBatch(ctx context.Context, batch plan.Servers) error {
-	stage := plan.TakeOutStage(r.state)
+	stage := plan.TakeOutStage(r.cp.State)
 	if problems := slices.Concat(stage.Problems, r.runChecks(ctx, stage)); len(problems) > 0 {
 		return cli.Refuse("%w", errors.Join(problems...))
 	}
@@ -105,7 +105,7 @@ func (r *reboot) rebootBatch(ctx context.Context, batch plan.Servers) error {
 	if err := r.reconnectAfterBoot(ctx); err != nil {
 		return errors.Join(failed, lost, err)
 	}
-	all := plan.ServersOf(r.state, r.goal.SkipDrain)
+	all := plan.ServersOf(r.cp.State, r.goal.SkipDrain)
 	return errors.Join(failed, lost, host.Each(ctx, back, 0, func(ctx context.Context, before *server) error {
 		s := all.Of(before.Host)
 		if s.BootID == "" && s.Problem != nil { // it has responded once, but no longer does
@@ -128,11 +128,11 @@ func (r *reboot) prepare(ctx context.Context, s *server) (needed bool, err error
 		return false, r.finish(ctx, s.Server)
 	}
 	leave := s.leave(health.RebootMark, func(ctx context.Context) error { return r.runCommand(ctx, s) }, doNothing)
-	switch err := leave.TakeOut(ctx, r.op.Settings.Report); {
+	switch err := leave.TakeOut(ctx, r.cp.Report); {
 	case err == nil || ctx.Err() != nil || leave.Unfinished():
 		return err == nil, err
 	case errors.Is(err, errNeedsNoReboot):
-		r.op.Settings.Report.Host(s.Name).Done("needs no reboot")
+		r.cp.Report.Host(s.Name).Done("needs no reboot")
 		return false, nil
 	case !leave.Tried():
 		return false, r.skipWorker(s.Server, err)
@@ -147,7 +147,7 @@ func (r *reboot) skipWorker(s plan.Server, err error) error {
 		return err
 	}
 	err = machine.At(r.entryOf(s), err)
-	r.op.Settings.Report.Warn(fmt.Sprintf("%v: continuing without this worker", err))
+	r.cp.Report.Warn(fmt.Sprintf("%v: continuing without this worker", err))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.done.incomplete = append(r.done.incomplete, plan.LeftOut(err))
@@ -160,7 +160,7 @@ func (r *reboot) runCommand(ctx context.Context, s *server) error {
 		return nil
 	}
 	if r.Rollout.Command != "" {
-		r.op.Settings.Report.Host(s.Name).Update("running the command")
+		r.cp.Report.Host(s.Name).Update("running the command")
 		if err := machine.RunToEnd(ctx, s.conn, r.Rollout.Command); err != nil {
 			return fmt.Errorf("the command of --run failed on %s: %w", s.Name, err)
 		}
@@ -199,7 +199,7 @@ func (r *reboot) begin(ctx context.Context, servers []*server) error {
 // entryOf returns how the cluster file says to connect to a server.
 func (e *Executor) entryOf(s plan.Server) config.Connection {
 	if s.Role == plan.BalancerRole {
-		return e.balancer(s.ID).Entry.Conn
+		return e.lb.Find(s.ID).Entry.Conn
 	}
 	return e.machines([]plan.Host{s.Host})[0].Entry.Conn
 }
@@ -211,14 +211,14 @@ var errBootTimeout = errors.New("timed out, see --boot-timeout")
 
 // awaitBoot waits until a server has another boot ID.
 func (r *reboot) awaitBoot(ctx context.Context, s plan.Server) error {
-	r.op.Settings.Report.Host(s.Name).Update("rebooting")
+	r.cp.Report.Host(s.Name).Update("rebooting")
 	timeout := r.goal.BootTimeout
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errBootTimeout)
 	defer cancel()
 	err := kube.Wait(ctx, bootInterval, func(ctx context.Context) error { return r.checkRebooted(ctx, s) })
 	switch {
 	case err == nil || !errors.Is(context.Cause(ctx), errBootTimeout):
-	case errors.Is(err, operation.ErrNotRebooted):
+	case errors.Is(err, observe.ErrNotRebooted):
 		return fmt.Errorf("%s hasn't shut down within %s: see %s there, and run the same command again", s.Name, timeout,
 			machine.RunLog)
 	default:
@@ -229,30 +229,28 @@ func (r *reboot) awaitBoot(ctx context.Context, s plan.Server) error {
 }
 
 func (r *reboot) checkRebooted(ctx context.Context, s plan.Server) error {
-	return r.op.CheckRebooted(ctx, r.entryOf(s), r.saved().Begun[s.ID])
+	return r.observer.CheckRebooted(ctx, r.entryOf(s), r.saved().Begun[s.ID])
 }
 
 // reconnectAfterBoot replaces all connections. The command holds no lock meanwhile. So if the other controllers have a
 // quorum, it doesn't wait until k0s is ready on the host that has just booted.
 func (r *reboot) reconnectAfterBoot(ctx context.Context) error {
-	hasQuorum := r.op.ControlPlane.Voters() > 2
-	r.op.Options.NotAwaited = func(health.Controller) bool { return hasQuorum }
+	hasQuorum := r.cp.Voters() > 2
+	r.options.NotAwaited = func(health.Controller) bool { return hasQuorum }
 	if err := r.reconnect(ctx); err != nil {
 		return err
 	}
-	if saved := r.op.Snapshot.Objects.Maintenance.Reboot; !saved.Updated.Equal(r.progress.Updated) {
+	if saved := r.cp.State.Objects.Maintenance.Reboot; !saved.Updated.Equal(r.progress.Updated) {
 		return cli.Refuse("%w", &kube.OutdatedError{})
 	}
-	return r.useSnapshot(ctx)
+	return r.useState(ctx)
 }
 
-// useSnapshot makes the state and the scope from the operation's latest snapshot. Problems in that state only matter
-// for the next batch.
-func (r *reboot) useSnapshot(ctx context.Context) error {
-	r.state = r.op.State(ctx)
-	r.locks.hide(r.state)
-	r.observeServers(ctx, r.state)
-	return r.use(plan.TakeOutStage(r.state).Scope)
+// useState completes the latest state, and chooses the hosts. Problems in that state only matter for the next batch.
+func (r *reboot) useState(ctx context.Context) error {
+	r.locks.hide(r.cp.State)
+	r.observer.AddServers(ctx)
+	return r.use(plan.TakeOutStage(r.cp.State))
 }
 
 // nodeDelay is how long Nodes may take to become ready after the API was down.
@@ -260,16 +258,14 @@ const nodeDelay = 90 * time.Second
 
 // refresh observes the control plane again after a batch. For a while, it waits for Nodes that were ready before.
 func (r *reboot) refresh(ctx context.Context) error {
-	op := r.op
-	deadline := time.Now().Add(min(nodeDelay, op.Settings.Timeout/2))
-	r.includeAll()
-	err := op.Settings.AwaitEvery(ctx, time.Second, "the API responds", func(context.Context) error {
-		op.Refresh(ctx)
-		op.ControlPlane.ChooseSeed()
-		if err := cmp.Or(r.checkObserved(), op.Snapshot.Objects.CheckUpgrade()); err != nil {
+	deadline := time.Now().Add(min(nodeDelay, r.cp.Timeout/2))
+	err := r.cp.AwaitEvery(ctx, time.Second, "the API responds", func(context.Context) error {
+		r.observer.Refresh(ctx)
+		r.useAll()
+		if err := cmp.Or(r.checkObserved(), r.cp.State.Objects.CheckUpgrade()); err != nil {
 			return err
 		}
-		for _, n := range op.Snapshot.Objects.Nodes {
+		for _, n := range r.cp.State.Objects.Nodes {
 			if !n.Ready && slices.Contains(r.ready, n.Name) && time.Now().Before(deadline) {
 				return fmt.Errorf("the Node %s isn't ready", n.Name)
 			}
@@ -279,8 +275,8 @@ func (r *reboot) refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.ready = readyNodes(op.Snapshot)
-	return r.useSnapshot(ctx)
+	r.ready = readyNodes(r.cp.State)
+	return r.useState(ctx)
 }
 
 func readyNodes(s *health.Snapshot) []string {
@@ -305,7 +301,7 @@ func (r *reboot) finish(ctx context.Context, s plan.Server) error {
 	if err := r.putBack(ctx, s); err != nil {
 		return err
 	}
-	r.op.Settings.Report.Host(s.Name).Done(outcome)
+	r.cp.Report.Host(s.Name).Done(outcome)
 	return nil
 }
 
@@ -327,7 +323,7 @@ func (r *reboot) save(ctx context.Context, change func(*kube.Reboot)) error {
 	defer r.mu.Unlock()
 	change(&r.progress)
 	r.progress.Updated = time.Now()
-	k, err := r.op.ControlPlane.API(ctx)
+	k, err := r.cp.API(ctx)
 	if err != nil {
 		return err
 	}
@@ -345,12 +341,12 @@ func (r *reboot) saved() kube.Reboot {
 // failure is only a warning.
 func (e *Executor) finishReboot() step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
-		k, err := e.op.ControlPlane.API(ctx)
+		k, err := e.cp.API(ctx)
 		if err == nil {
 			err = k.ForgetReboot(ctx)
 		}
 		if err != nil {
-			e.op.Settings.Report.Warn(fmt.Sprintf("the next run of this command will only finish this one: %v", err))
+			e.cp.Report.Warn(fmt.Sprintf("the next run of this command will only finish this one: %v", err))
 		}
 		return nil
 	}}.SkipIf(func() string {
@@ -366,13 +362,13 @@ const shutdownDelay = 15 * time.Second
 
 // AwaitInterruptedReboot waits for the hosts that an interrupted run has told to reboot. Call it before Run.
 func (e *Executor) AwaitInterruptedReboot(ctx context.Context, goal plan.Reboot) error {
-	s := e.op.State(ctx)
-	e.observeServers(ctx, s)
+	e.observer.AddServers(ctx)
+	s := e.cp.State
 	booting := goal.Booting(s)
-	if len(booting) == 0 || e.op.Options.DryRun != "none" {
+	if len(booting) == 0 || e.options.DryRun != "none" {
 		return nil
 	}
-	e.op.Settings.Report.Info("waiting until the reboot has finished on " + health.List(plan.Names(booting.Hosts())))
+	e.cp.Report.Info("waiting until the reboot has finished on " + health.List(plan.Names(booting.Hosts())))
 	r := &reboot{Executor: e, goal: goal, progress: goal.Progress(s)}
 	if err := host.Each(ctx, booting, 0, r.awaitBootIfBegun); err != nil {
 		return err
@@ -386,7 +382,7 @@ func (r *reboot) awaitBootIfBegun(ctx context.Context, s plan.Server) error {
 	waiting, cancel := context.WithTimeout(ctx, shutdownDelay)
 	defer cancel()
 	stillRunning := kube.Wait(waiting, time.Second, func(context.Context) error {
-		if err := r.checkRebooted(ctx, s); errors.Is(err, operation.ErrNotRebooted) {
+		if err := r.checkRebooted(ctx, s); errors.Is(err, observe.ErrNotRebooted) {
 			return err
 		}
 		return nil

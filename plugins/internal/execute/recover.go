@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"time"
@@ -16,9 +15,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
 )
 
 // apiTimeout limits how long an API server may take to respond. Without a quorum, it never does.
@@ -26,18 +26,18 @@ const apiTimeout = 5 * time.Second
 
 // checkSurvivor returns the reasons why the survivor can't become the only member.
 func (e *Executor) checkSurvivor(ctx context.Context, survivor *controlplane.Controller) []error {
-	cp, lb := e.op.ControlPlane, e.op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	var moves []controlplane.Move
-	for _, c := range plan.Candidates(e.state) {
+	for _, c := range plan.Candidates(e.cp.State) {
 		if member, _ := (etcd.State{Members: c.View.Members}).Member(c.View.Status.ID); c.MovedFrom.IsValid() {
 			moves = append(moves, controlplane.Move{Controller: cp.Find(c.ID), Member: member, From: c.MovedFrom})
 		}
 	}
-	for _, problem := range lb.Problems() {
-		cp.Report.Warn(fmt.Sprintf("%v: it keeps its servers", problem))
+	for _, h := range lb.Unreachable {
+		cp.Report.Warn(fmt.Sprintf("%v: it keeps its servers", h.Problem))
 	}
 	err := errors.Join(checkNoQuorumElsewhere(ctx, lb, survivor), survivor.At(survivor.K0s.CheckCopy(ctx)))
-	return slices.Concat(cp.CheckMoves(ctx, moves), machine.Problems(err), lb.CheckConfigured(), lb.Check(ctx, nil, nil))
+	return slices.Concat(preflight.Moves(ctx, cp, moves), machine.Problems(err), lb.CheckConfigured(), lb.Check(ctx, nil, nil))
 }
 
 // checkNoQuorumElsewhere returns an error if the API works through the load balancer. In that case, the unreachable
@@ -57,32 +57,31 @@ func checkNoQuorumElsewhere(ctx context.Context, lb *loadbalancer.LoadBalancer, 
 }
 
 func (e *Executor) stopControllers(a plan.StopControllers) step.Step {
-	s := e.op.Settings
+	s := e.cp.Settings
 	stop := func(ctx context.Context, m *controlplane.Controller) error {
-		checkpoint := a.Checkpoints[m.Entry.Conn.ID()]
+		checkpoint := a.Checkpoints[m.ID()]
 		if !m.Installed() {
 			return m.K0s.WriteCheckpoint(ctx, checkpoint)
 		}
 		if err := m.ReleaseAddress(ctx); err != nil {
 			return err
 		}
-		if err := m.K0s.Halt(ctx, checkpoint); err != nil {
+		if err := m.Halt(ctx, checkpoint); err != nil {
 			return err
 		}
-		m.MarkStopped()
 		s.Report.Host(m.Name()).Done("stopped")
-		if m.Entry.Conn.ID() == a.StaysEnabled.ID { // an earlier recovery may have disabled it
+		if m.ID() == a.StaysEnabled.ID { // an earlier recovery may have disabled it
 			return m.Conn.Service(k0s.ControllerService).Enable(ctx)
 		}
 		return m.Conn.Service(k0s.ControllerService).Disable(ctx)
 	}
 	return step.Step{
-		Run: func(ctx context.Context) error { return machine.Each(ctx, e.Controllers(a.Hosts), 0, stop) },
+		Run: func(ctx context.Context) error { return machine.Each(ctx, e.cp.FindAll(a.Hosts), 0, stop) },
 		Undo: func(ctx context.Context) error {
 			if e.done.changedData || len(a.Rollback) == 0 {
 				return step.ErrIrreversible
 			}
-			return machine.Each(ctx, e.Controllers(a.Rollback), s.Parallel, resume)
+			return machine.Each(ctx, e.cp.FindAll(a.Rollback), s.Parallel, resume)
 		},
 	}
 }
@@ -133,30 +132,30 @@ func (e *Executor) forceNewCluster(a plan.ForceNewCluster) step.Step {
 		},
 		Run: func(ctx context.Context) error {
 			e.done.changedData = true
-			return runIsolated(ctx, e.op.ControlPlane, m, a.Checkpoint)
+			return runIsolated(ctx, e.cp, m, a.Checkpoint)
 		},
 	}
 }
 
-func writeAddress(cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
+func writeAddress(cp *controlplane.Scope, m *controlplane.Controller) step.Step {
 	return step.Step{
-		Detail: func(ctx context.Context) ([]string, error) { return cp.DetailAddress(ctx, m) },
-		Run:    func(ctx context.Context) error { return cp.WriteAddress(ctx, m) },
+		Detail: func(ctx context.Context) ([]string, error) { return k0sconfig.DetailAddress(ctx, cp, m) },
+		Run:    func(ctx context.Context) error { return k0sconfig.WriteAddress(ctx, cp, m) },
 	}
 }
 
 func (e *Executor) moveDataAside(a plan.MoveDataAside) step.Step {
 	overwritten := e.found.restore.overwrittenOn
-	hosts := machine.Filter(e.Controllers(a.Hosts), func(m *controlplane.Controller) bool {
-		return m.EtcdData || m.BelongsToCluster() || len(overwritten(m)) > 0
+	hosts := machine.Filter(e.cp.FindAll(a.Hosts), func(m *controlplane.Controller) bool {
+		c := e.cp.Observed(m)
+		return c.EtcdData || c.CA != "" || len(overwritten(m)) > 0
 	})
 	to := k0s.KeptDataPath(time.Now()) // an interrupted run's folder may have other data
 	move := func(ctx context.Context, m *controlplane.Controller) error {
-		if checkpoint, mayRun := a.Checkpoints[m.Entry.Conn.ID()]; mayRun && m.Installed() {
-			if err := m.K0s.Halt(ctx, checkpoint); err != nil {
+		if checkpoint, mayRun := a.Checkpoints[m.ID()]; mayRun && m.Installed() {
+			if err := m.Halt(ctx, checkpoint); err != nil {
 				return err
 			}
-			m.MarkStopped()
 		}
 		if err := m.K0s.MoveEtcdData(ctx, to); err != nil {
 			return err
@@ -177,21 +176,21 @@ func (e *Executor) moveDataAside(a plan.MoveDataAside) step.Step {
 		},
 		Run: func(ctx context.Context) error {
 			e.done.changedData = true
-			return machine.Each(ctx, hosts, e.op.Settings.Parallel, move)
+			return machine.Each(ctx, hosts, e.cp.Parallel, move)
 		},
 	}
 }
 
-// checkAPI returns the check of plan.VerifyAPI.
-func checkAPI(op *operation.Operation, joining []*controlplane.Controller) operation.Check {
-	return operation.Check{Name: "load balancer", Run: func(ctx context.Context) (string, error) {
-		lb := op.LoadBalancer.Config
+// checkAddressServes returns the check of plan.VerifyAPI.
+func (e *Executor) checkAddressServes(joining []*controlplane.Controller) verification {
+	return verification{Name: "load balancer", Run: func(ctx context.Context) (string, error) {
+		lb := e.lb.Config
 		if lb.OnControllers {
-			if holders := op.ControlPlane.HoldersAmong(ctx, joining); len(holders) > 0 {
+			if holders := loadbalancer.Holders(ctx, e.cp, joining); len(holders) > 0 {
 				return fmt.Sprintf("%s has the address %s, and joins next", holders[0].Name(), lb.Address), nil
 			}
 		}
-		return op.CheckAPI(ctx)
+		return e.checkAPI(ctx)
 	}}
 }
 
@@ -200,66 +199,49 @@ func checkAPI(op *operation.Operation, joining []*controlplane.Controller) opera
 const routeTimeout = 15 * time.Second
 
 // runIsolated runs the host's etcd until it's the only member, and has the host's address.
-func runIsolated(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller, checkpoint k0s.Checkpoint) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	untilDone, done := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		err := m.K0s.IsolateEtcd(ctx, m.Name(), checkpoint, untilDone)
-		cancel(errors.New("etcd has stopped"))
-		ended <- err
-	}()
-	err := cp.Await(ctx, m.Name()+" is the only etcd member", func(ctx context.Context) error {
-		state, clients, err := cp.Ask(ctx, []*controlplane.Controller{m})
+func runIsolated(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller, checkpoint k0s.Checkpoint) error {
+	isAlone := func(ctx context.Context) error {
+		view, client, err := m.View(ctx, cp.Settings)
 		switch {
 		case err != nil:
-			m.MarkStopped() // to connect again
 			return err
-		case len(state.Members) != 1 || !state.HasQuorum():
-			return fmt.Errorf("it has %d members", len(state.Members))
+		case len(view.Members) != 1 || !view.HasQuorum():
+			return fmt.Errorf("it has %d members", len(view.Members))
+		case cp.Observed(m).MovedFrom(view.Members[0]).IsValid():
+			return client.SetPeer(ctx, view.Members[0], etcd.PeerAt(m.Address))
 		}
-		if move, moved := m.Moved(m.MemberID(), state.Members); moved {
-			return clients[m.MemberID()].SetPeer(ctx, move.Member, etcd.PeerAt(m.Address))
+		return nil
+	}
+	return m.RunIsolated(ctx, checkpoint, func(ctx context.Context) error {
+		return cp.Await(ctx, m.Name()+" is the only etcd member", isAlone)
+	})
+}
+
+func deleteStaleObjects(cp *controlplane.Scope, returning []*controlplane.Controller) step.Step {
+	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
+		if err := k.DeleteLeaderLeases(ctx); err != nil {
+			return err
+		}
+		members, err := cp.EtcdMembers(ctx)
+		if err != nil {
+			return err
+		}
+		objects, err := k.EtcdMembers(ctx)
+		if err != nil {
+			return err
+		}
+		for _, object := range objects {
+			owns := func(m *controlplane.Controller) bool { return m.Name() == object.Name }
+			if owns(cp.Seed) || slices.ContainsFunc(returning, owns) || isMember(object, members) {
+				continue
+			}
+			if err := k.DeleteController(ctx, object); err != nil {
+				return err
+			}
+			cp.Report.Host(object.Name).Done("deleted its objects")
 		}
 		return nil
 	})
-	_ = done.Close() // stops etcd
-	m.MarkStopped()
-	return errors.Join(err, m.At(<-ended))
-}
-
-func deleteStaleObjects(cp *controlplane.ControlPlane, returning []*controlplane.Controller) step.Step {
-	return step.Step{
-		Run: func(ctx context.Context) error {
-			k, err := cp.API(ctx)
-			if err != nil {
-				return err
-			}
-			if err := k.DeleteLeaderLeases(ctx); err != nil {
-				return err
-			}
-			members, err := cp.EtcdMembers(ctx)
-			if err != nil {
-				return err
-			}
-			objects, err := k.EtcdMembers(ctx)
-			if err != nil {
-				return err
-			}
-			for _, object := range objects {
-				owns := func(m *controlplane.Controller) bool { return m.Name() == object.Name }
-				if owns(cp.Seed) || slices.ContainsFunc(returning, owns) || isMember(object, members) {
-					continue
-				}
-				if err := k.DeleteController(ctx, object); err != nil {
-					return err
-				}
-				cp.Report.Host(object.Name).Done("deleted its objects")
-			}
-			return nil
-		},
-	}
 }
 
 func isMember(object kube.EtcdMember, members []etcd.Member) bool {

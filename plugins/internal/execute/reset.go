@@ -16,7 +16,7 @@ import (
 
 // takeLastBackup copies a backup to this machine.
 func (e *Executor) takeLastBackup(a plan.TakeLastBackup) step.Step {
-	cp := e.op.ControlPlane
+	cp := e.cp
 	download := &backup.Download{Cluster: cp.File.Cluster.Name, From: cp.Find(a.From.ID), Path: a.Path}
 	taking := download.Step("", cp.Settings)
 	take := taking.Run

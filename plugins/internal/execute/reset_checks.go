@@ -52,22 +52,22 @@ func resolved(file string) string {
 
 // warnOfRemains names the Nodes, load balancers and volumes that a reset leaves alone.
 func (e *Executor) warnOfRemains(ctx context.Context) {
-	op, cp := e.op, e.op.ControlPlane
-	listed := slices.Concat(cp.Machines(), controlplane.Machines(cp.Unreachable()), op.Workers)
-	if nodes := unlistedNodes(e.state.Objects.Nodes, listed); len(nodes) > 0 {
+	cp := e.cp
+	listed := slices.Concat(controlplane.Machines(cp.Controllers()), controlplane.Machines(cp.Unreachable()), e.cp.All.Workers)
+	if nodes := unlistedNodes(e.cp.State.Objects.Nodes, listed); len(nodes) > 0 {
 		cp.Report.Warn(fmt.Sprintf("k0s stays on the Nodes that aren't in the cluster file (%s): add them to it first, or "+
 			"clean each with: %s", strings.Join(nodes, ", "), machine.CleanCommand(nil)))
 	}
-	if balancers := unlistedBalancers(readConfigMap(ctx, cp), op.LoadBalancer.Config); len(balancers) > 0 {
+	if balancers := unlistedBalancers(readConfigMap(ctx, cp), e.lb.Config); len(balancers) > 0 {
 		cp.Report.Warn(fmt.Sprintf("the cluster stays in HAProxy on hosts that aren't in the cluster file (%s): add them "+
 			"to it first", strings.Join(balancers, ", ")))
 	}
-	cp.WarnOfVolumes(ctx, cp.Seed, machine.KubeletNames(op.Hosts())...)
+	WarnOfVolumes(ctx, cp, machine.KubeletNames(e.cp.Hosts())...)
 }
 
 // readConfigMap returns the cluster file in the ConfigMap kubectl-ha. It's nil if the API is down, or has no valid one.
-func readConfigMap(ctx context.Context, cp *controlplane.ControlPlane) *config.File {
-	if !cp.Seed.Seen.Serving() {
+func readConfigMap(ctx context.Context, cp *controlplane.Scope) *config.File {
+	if !cp.Observed(cp.Seed).Serving() {
 		return nil
 	}
 	ctx, cancel := cp.WithRequestTimeout(ctx)
@@ -91,7 +91,7 @@ func unlistedBalancers(saved *config.File, lb *config.LoadBalancer) []string {
 }
 
 // checkClusterName returns an error if the running cluster has another name than the one that the user has to type.
-func checkClusterName(saved *config.File, cp *controlplane.ControlPlane) []error {
+func checkClusterName(saved *config.File, cp *controlplane.Scope) []error {
 	own, _ := cp.File.Portable(nil, "")
 	if saved == nil || saved.Cluster.Name == own.Name {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -35,9 +36,9 @@ func (r restoration) overwrittenOn(m *controlplane.Controller) []string {
 
 // checkBackupFits finds out which k0s.yaml, k0s version and files the hosts get from the backup.
 func (e *Executor) checkBackupFits(ctx context.Context) (problems []error) {
-	cp, r := e.op.ControlPlane, &e.found.restore
-	r.config, _ = cp.WithAddresses(restoredSettings(e.Backup, cp.File), cp.Seed)
-	r.binaries, problems = planBinaries(ctx, e.op, e.Backup, e.KeepVersion)
+	cp, r := e.cp, &e.found.restore
+	r.config, _ = k0sconfig.WithAddresses(cp, restoredSettings(e.Backup, cp.File), cp.Seed)
+	r.binaries, problems = planBinaries(ctx, cp, e.Backup, e.KeepVersion)
 	e.found.release = r.binaries.fresh
 	var err error
 	r.files, err = planFiles(ctx, cp, e.Backup)
@@ -66,24 +67,24 @@ func restoredSettings(from *backup.File, file *config.File) config.Object {
 		return from.Settings
 	}
 	fields := []string{"spec.network.controlPlaneLoadBalancing", "spec.network.nodeLocalLoadBalancing"}
-	if file.LoadBalancer.Internal() { // otherwise, ControlPlane.WithAddresses replaces it
+	if file.LoadBalancer.Internal() { // otherwise, k0sconfig.WithAddresses replaces it
 		fields = append(fields, "spec.api.externalAddress")
 	}
 	return from.Settings.WithFieldsOf(file.Cluster.K0s.Config, fields...)
 }
 
 func (e *Executor) checkBalancersAcceptHosts(ctx context.Context) []error {
-	cp, lb := e.op.ControlPlane, e.op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	if lb.Configured() { // its servers can still look healthy, and only change after the restore
-		return lb.Check(ctx, cp.Addresses(), nil)
+		return lb.Check(ctx, e.controllerAddresses(), nil)
 	}
-	return lb.Check(ctx, cp.Addresses(), cp.AllServers) // ha-reset restores hand-written sections
+	return lb.Check(ctx, e.controllerAddresses(), cp.AllServers) // ha-reset restores hand-written sections
 }
 
 // checkHostsCanRejoin returns what would stop a restore in place halfway.
 func (e *Executor) checkHostsCanRejoin(ctx context.Context) []error {
-	cp := e.op.ControlPlane
-	withData := machine.Filter(cp.Controllers(), func(m *controlplane.Controller) bool { return m.EtcdData })
+	cp := e.cp
+	withData := machine.Filter(cp.Controllers(), func(m *controlplane.Controller) bool { return cp.Observed(m).EtcdData })
 	noSpace := machine.Each(ctx, withData, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		return m.K0s.CheckCopy(ctx)
 	})
@@ -100,7 +101,7 @@ func (e *Executor) unpackBackup(a plan.UnpackBackup) step.Step {
 			if err != nil {
 				return err
 			}
-			e.op.Settings.Report.Host(m.Name()).Update("unpacking the backup")
+			e.cp.Report.Host(m.Name()).Update("unpacking the backup")
 			return m.At(m.K0s.StageRestore(ctx, r.binaries.pathOn(m.Machine), e.Backup.Reader(), text, a.Began))
 		},
 		Undo: func(ctx context.Context) error {
@@ -110,8 +111,8 @@ func (e *Executor) unpackBackup(a plan.UnpackBackup) step.Step {
 	}
 }
 
-func backUpPresent(cp *controlplane.ControlPlane, from *controlplane.Controller) step.Step {
-	s := controlplane.SaveBackup("", cp, from, controlplane.BeforeRestore)
+func backUpPresent(cp *controlplane.Scope, from *controlplane.Controller) step.Step {
+	s := backup.Save(cp, from, backup.BeforeRestore)
 	save := s.Run
 	s.Run = func(ctx context.Context) error {
 		if err := save(ctx); err != nil {
@@ -142,18 +143,18 @@ func (e *Executor) restoreData(a plan.RestoreData) step.Step {
 }
 
 func (e *Executor) verifyRestore(a plan.VerifyRestore) step.Step {
-	cp := e.op.ControlPlane
+	cp := e.cp
 	m := cp.Seed
 	return step.Step{ReadOnly: true, Run: func(ctx context.Context) error {
-		state, _, err := cp.Ask(ctx, []*controlplane.Controller{m})
+		view, _, err := m.View(ctx, cp.Settings)
 		if err != nil {
 			return err
 		}
-		served, err := servedBy(ctx, e.Backup, m.Conn, cp.APIServerAt(m.Address))
+		served, err := servedBy(ctx, e.Backup, m.Conn, controlplane.APIServerAt(m.Address, cp.File.LoadBalancer))
 		if err != nil {
 			return m.At(err)
 		}
-		if !served || !state.Views[m.MemberID()].Status.Restored(a.Began) {
+		if !served || !view.Status.Restored(a.Began) {
 			return m.At(fmt.Errorf("k0s runs with other data than the backup's: reset it with `%s`, and try again",
 				machine.ResetCommand(m.Entry)))
 		}
@@ -161,18 +162,7 @@ func (e *Executor) verifyRestore(a plan.VerifyRestore) step.Step {
 	}}
 }
 
-// withAPI returns a step that changes objects in the cluster.
-func withAPI(cp *controlplane.ControlPlane, change func(context.Context, *kube.Cluster) error) step.Step {
-	return step.Step{Run: func(ctx context.Context) error {
-		k, err := cp.API(ctx)
-		if err != nil {
-			return err
-		}
-		return change(ctx, k)
-	}}
-}
-
-func endOperations(cp *controlplane.ControlPlane) step.Step {
+func endOperations(cp *controlplane.Scope) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 		if err := k.CancelUpgrade(ctx); err != nil {
 			return err
@@ -181,13 +171,13 @@ func endOperations(cp *controlplane.ControlPlane) step.Step {
 	})
 }
 
-func forgetBalancers(cp *controlplane.ControlPlane) step.Step {
+func forgetBalancers(cp *controlplane.Scope) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 		return errors.Join(k.DeleteSyncer(ctx, manifests.Secret), k.WriteConfigMap(ctx, kube.ConfigMap{}))
 	})
 }
 
-func restartWorkers(cp *controlplane.ControlPlane, b *binaries, workers []*machine.Machine) step.Step {
+func restartWorkers(cp *controlplane.Scope, b *binaries, workers []*machine.Machine) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 		nodes, err := k.Nodes(ctx)
 		if err != nil {

@@ -24,7 +24,7 @@ type hostFiles struct {
 }
 
 // planFiles returns the files for each controller, or an error if one would lack a file that it needs to start.
-func planFiles(ctx context.Context, cp *controlplane.ControlPlane, file *backup.File) ([]hostFiles, error) {
+func planFiles(ctx context.Context, cp *controlplane.Scope, file *backup.File) ([]hostFiles, error) {
 	var all []hostFiles
 	var errs []error
 	for _, m := range cp.Controllers() {

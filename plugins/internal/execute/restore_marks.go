@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-func replaceMarks(cp *controlplane.ControlPlane, outOfService []*machine.Machine) step.Step {
+func replaceMarks(cp *controlplane.Scope, outOfService []*machine.Machine) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 		return errors.Join(k.ForgetMaintenance(ctx), unmarkControllers(ctx, k), markWorkers(ctx, k, outOfService))
 	})

@@ -18,8 +18,7 @@ import (
 // checkOriginalIsGone returns an error for each way in which the restore would take over from a control plane that still
 // runs: through its address, its load balancers or its workers. A restore beside it, with its own address, is fine.
 func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
-	op := e.op
-	cp, lb := op.ControlPlane, op.LoadBalancer
+	cp, lb := e.cp, e.lb
 	var checks []func(context.Context) error
 	isGone := func(from machine.Conn, address, fix string) {
 		checks = append(checks, func(ctx context.Context) error {
@@ -32,7 +31,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 	}
 	for _, h := range lb.Hosts {
 		checks = append(checks, func(ctx context.Context) error {
-			address, err := lb.RunningOther(ctx, h, e.state.Identity())
+			address, err := lb.RunningOther(ctx, h, e.cp.State.Identity())
 			if address.IsValid() {
 				return h.At(fmt.Errorf("it forwards to the controller %s, which still runs: power that one off. To rehearse a "+
 					"restore, use another load balancer", address))
@@ -40,7 +39,9 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 			return err
 		})
 	}
-	ours := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.EtcdData && m.Starts() })
+	ours := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
+		return cp.Observed(m).EtcdData && m.Starts()
+	})
 	if !ours { // otherwise, the controllers in the file respond
 		addresses := []string{lb.Config.Address, e.found.restore.config.VirtualAddress()}
 		if config.SameAddress(e.Backup.Address(), lb.Config.Address) {
@@ -50,7 +51,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 			port := strconv.Itoa(lb.Config.Ports.KubeAPI)
 			isGone(cp.Seed.Conn, net.JoinHostPort(address, port), "give the control plane another address")
 		}
-		for _, m := range machine.Working(op.Workers) {
+		for _, m := range e.cp.Workers() {
 			if server, err := url.Parse(m.APIServer); err == nil && server.Host != "" {
 				isGone(m.Conn, server.Host, "remove its workers from the cluster file")
 			}

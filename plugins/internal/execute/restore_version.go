@@ -12,8 +12,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // binaries is the k0s version of a restored cluster, and how the hosts get it.
@@ -46,22 +46,25 @@ func chooseVersion(ofBackup string, wants config.K0s, running string, keep bool)
 }
 
 // planBinaries chooses the version, and finds out where the hosts get it from.
-func planBinaries(ctx context.Context, op *operation.Operation, file *backup.File, keep bool) (*binaries, []error) {
-	cp := op.ControlPlane
+func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File, keep bool) (*binaries, []error) {
 	b := &binaries{wanted: cp.File.Cluster.K0s}
 	var err error
 	if b.wanted.Version, err = chooseVersion(file.K0s, b.wanted, cp.Version(), keep); err != nil {
 		return b, []error{err}
 	}
-	b.changing = machine.Filter(op.Hosts(), func(m *machine.Machine) bool {
-		if m.New || m.CA != file.Fingerprint || b.wanted.Version == "" {
+	b.changing = machine.Filter(cp.Hosts(), func(m *machine.Machine) bool {
+		ca := m.KubeletCA
+		if m.Entry.IsController() {
+			ca = cp.Observed(cp.Find(m.ID())).CA
+		}
+		if m.New || ca != file.Fingerprint || b.wanted.Version == "" {
 			return false
 		}
 		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.wanted.Version)
 	})
 	var forNew, forOthers []error
-	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, b.wanted, "")
-	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Machines(), b.wanted)
+	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, nil, b.wanted, "")
+	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Donors(), b.wanted)
 	return b, append(forNew, forOthers...)
 }
 
@@ -99,7 +102,7 @@ func (b *binaries) use(ctx context.Context, m *machine.Machine) error {
 
 // among returns those of the hosts whose version changes.
 func (b *binaries) among(hosts []plan.Host) []*machine.Machine {
-	return machine.Filter(b.changing, func(m *machine.Machine) bool { return isAmong(m, hosts) })
+	return machine.Filter(b.changing, func(m *machine.Machine) bool { return m.In(hosts) })
 }
 
 // stage copies the binary to those of the hosts whose version changes. They don't use it yet.

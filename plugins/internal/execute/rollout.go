@@ -20,43 +20,28 @@ type RolloutInputs struct {
 func (e *Executor) observeForGoal(ctx context.Context) error {
 	switch goal := e.goal.(type) {
 	case plan.Update:
-		e.observeRestarts()
 		return cmp.Or(e.observeDrift(ctx), ctx.Err())
-	case plan.OfflineDefrag:
-		e.observeRestarts()
 	case plan.StartMaintenance, plan.EndMaintenance:
-		e.observeServers(ctx, e.state)
+		e.observer.AddServers(ctx)
 	case plan.Reboot:
-		if e.observeServers(ctx, e.state); goal.IfNeeded {
-			e.observeNeededReboots(ctx, e.state)
+		if e.observer.AddServers(ctx); goal.IfNeeded {
+			e.observer.AddNeededReboots(ctx)
 		}
 	}
 	return ctx.Err()
 }
 
-// observeRestarts adds to the state when the command has restarted k0s on the controllers.
-func (e *Executor) observeRestarts() {
-	for i, c := range e.state.Controllers {
-		if m := e.op.ControlPlane.Find(c.ID); !m.Restarted.IsZero() {
-			e.state.Controllers[i].Restarted = m.Restarted.Add(-m.Facts.ClockOffset)
-		}
-	}
-}
-
 // observeDrift compares the hosts with the cluster file. If the update is about to begin, and has more to change than
 // the user has seen, it returns a *loop.ChangedError. After a repair, other changes are expected.
 func (e *Executor) observeDrift(ctx context.Context) error {
-	e.includeAll()
-	if e.found.update == nil {
-		e.found.update = update.New(e.op, e.Rollout.Drain)
-	}
-	seen := e.found.update.Drift
-	e.found.update.Compare(ctx, e.state)
+	seen := e.found.drift
+	e.cp.State.Admins = e.options.Admins(e.cp.State.CA())
+	e.found.drift = update.Compare(ctx, e.cp)
 	if seen == nil || !e.locks.lease || e.HasChanged() {
 		return nil
 	}
 	unseen := plan.Consequence{Risk: plan.Restarts, Format: "Other settings would change on %s."}
-	for _, name := range e.found.update.Drift.Since(seen) {
+	for _, name := range e.found.drift.Since(seen) {
 		unseen.Subjects = append(unseen.Subjects, plan.Host{ID: name, Name: name})
 	}
 	if len(unseen.Subjects) == 0 {
@@ -66,10 +51,10 @@ func (e *Executor) observeDrift(ctx context.Context) error {
 }
 
 // DescribeUpdate lists what the plan of a plan.Update repairs and changes.
-func (e *Executor) DescribeUpdate(p plan.Plan) string { return e.found.update.Describe(p) }
+func (e *Executor) DescribeUpdate(p plan.Plan) string { return e.updater.Describe(p) }
 
 func (e *Executor) checkBalancersAreConfigured(ctx context.Context) []error {
-	lb := e.op.LoadBalancer
-	lb.TolerateFailed(ctx)
+	lb := e.lb
+	lb.WarnOfDown()
 	return append(lb.Problems(), lb.CheckConfigured()...)
 }

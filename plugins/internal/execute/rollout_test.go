@@ -41,7 +41,7 @@ func TestUpdateShowsHooksAndChangesNothingBeforeTheQuestion(t *testing.T) {
 func TestUpdateStopsIfAHostHasChangedSinceTheQuestion(t *testing.T) {
 	site := updatableSite(t)
 	e, goal := site.executor(), plan.Update{Restart: true}
-	e.goal, e.op.Settings.Timeout = goal, time.Minute
+	e.goal, e.cp.Timeout = goal, time.Minute
 	confirmed := mustPlan(t, e, goal)
 	site.Hosts[cp2IP].Files[k0s.ConfigPath] = "spec: {api: {externalAddress: " + balancerIP + ", extraArgs: {v: '9'}}}"
 	err := loop.Apply(t.Context(), e, goal, confirmed)

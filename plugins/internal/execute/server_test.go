@@ -13,7 +13,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube/kubetest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
 )
 
 func TestLoadBalancerThatIsAWorkerIsDrained(t *testing.T) {
@@ -36,7 +35,7 @@ func TestLoadBalancerThatIsAWorkerIsDrained(t *testing.T) {
 		}}
 		node.Name = "lb1"
 		client, dynamic := kubetest.New(node)
-		e := New(operationtest.New(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic}), Inputs{})
+		e := executorOf(t, w, etcdtest.New(), &kube.Cluster{Client: client, Dynamic: dynamic})
 		e.goal = plan.StartMaintenance{}
 		state, err := e.Observe(t.Context())
 		if err != nil {
@@ -63,7 +62,7 @@ func TestLoadBalancerThatIsAWorkerIsDrained(t *testing.T) {
 func TestStageOutlastsReconnect(t *testing.T) {
 	site := newFakeSite(t, 3)
 	e := site.executor()
-	e.op.Settings.Timeout = time.Minute
+	e.cp.Timeout = time.Minute
 	ctx, err := e.Lock(t.Context(), plan.Stage{})
 	if err != nil {
 		t.Fatal(err)
@@ -73,7 +72,7 @@ func TestStageOutlastsReconnect(t *testing.T) {
 		t.Fatalf("reconnecting: %v; the stage's context: %v", err, ctx.Err())
 	}
 	lease, err := site.api.Operation(ctx, func(string) bool { return false })
-	if err != nil || lease.Held == nil || !e.locks.hosts {
+	if err != nil || lease.Held == nil || !e.locks.controllers {
 		t.Errorf("the command must have its locks again: %+v, %v", lease, err)
 	}
 }

@@ -11,11 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // If a run is interrupted after it changed the file, a running kubelet would never read the new one. So k0s is stopped during the
@@ -30,11 +29,11 @@ func TestRepointWhileK0sIsStopped(t *testing.T) {
 		if fail != nil {
 			h.Fail = fail
 		}
-		op := operationtest.New(t, w, nil, nil)
-		if err := repointWorkers(w.Settings, w.File.LoadBalancer, op.Workers).Run(t.Context()); err != nil {
+		cp := observetest.New(t, w, nil, nil).Scope()
+		if err := repointWorkers(w.Settings, w.File.LoadBalancer, cp.All.Workers).Run(t.Context()); err != nil {
 			t.Errorf("a worker's failure must not end the run: %v", err)
 		}
-		return h, op.Workers[0].Problem
+		return h, cp.All.Workers[0].Problem
 	}
 	h, err := run(nil)
 	if want := "stop k0sworker\nwrite " + conf + "\nstart k0sworker"; err != nil || h.Did() != want {
@@ -75,10 +74,10 @@ func TestSkipWorkers(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.ControlPlane("10.10.0.2")
 			c.change(w)
-			op := operationtest.New(t, w, nil, nil)
+			cp := observetest.New(t, w, nil, nil).Scope()
 			for s, runs := range map[*step.Step]bool{
-				new(controlplane.JoinWorkers("", op.ControlPlane, op.Workers)):   c.joins,
-				new(repointWorkers(w.Settings, w.File.LoadBalancer, op.Workers)): c.repoint,
+				new(join.Workers(cp, cp.All.Workers)):                                c.joins,
+				new(repointWorkers(w.Settings, w.File.LoadBalancer, cp.All.Workers)): c.repoint,
 			} {
 				if reason, err := s.Skip(t.Context()); err != nil || (reason == "") != runs {
 					t.Errorf("%s: got %q, %v", s.ID, reason, err)
@@ -88,45 +87,14 @@ func TestSkipWorkers(t *testing.T) {
 	}
 }
 
-func TestCheckWorkers(t *testing.T) {
-	const server = "https://10.10.0.2:6443"
-	for name, c := range map[string]struct {
-		change func(w *machinetest.World)
-		want   []string
-	}{
-		"new": {func(*machinetest.World) {}, nil},
-		"runs a controller": {func(w *machinetest.World) { w.Hosts["10.10.20.2"].State.Services[k0s.ControllerService] = "active" },
-			[]string{"root@10.10.20.2:22: k0s runs as a controller, not as a worker"}},
-		"this cluster": {func(w *machinetest.World) {
-			w.ControlPlane("10.10.0.2")
-			w.JoinWorker("10.10.20.2", server, machinetest.CA)
-		}, nil},
-		"another cluster": {func(w *machinetest.World) {
-			w.ControlPlane("10.10.0.2")
-			w.JoinWorker("10.10.20.2", server, machinetest.OtherCA)
-		},
-			[]string{"root@10.10.20.2:22: it belongs to another cluster (https://10.10.0.2:6443)"}},
-		"deleted cluster": {func(w *machinetest.World) { w.JoinWorker("10.10.20.2", server, machinetest.OtherCA) }, []string{"it belongs to another cluster"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := machinetest.New(t, machinetest.ClusterFile)
-			c.change(w)
-			op := operationtest.New(t, w, nil, nil)
-			machinetest.ExpectProblems(t, operation.CheckWorkers(t.Context(), op.ControlPlane, op.Workers), c.want...)
-		})
-	}
-}
-
 // The warning comes before the conversion, because the run may be interrupted after that. A dry run also shows it.
 func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 	w, e := withoutAddress(t)
-	op := operationtest.New(t, w, e, apiWith(
+	hosts := observetest.New(t, w, e, controlplanetest.API(
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}}, // a worker can set the label, too
 		&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w9", Labels: map[string]string{kube.ControlPlaneLabel: "control-plane"}}}))
-	machinetest.ExpectProblems(t, machine.Problems(op.ControlPlane.SetMembers(e.List())))
 	const said = "worker w9 isn't in the cluster file"
-	op.LoadBalancer.Hosts = nil // HAProxy isn't part of this test
-	s := addExternalAddress(op.ControlPlane, op.LoadBalancer, op.ControlPlane.Controllers(), op.Hosts())
+	s := conversion(t, hosts, e.List())
 	lines, err := s.Detail(t.Context())
 	got := strings.Join(lines, "\n")
 	if err != nil || !strings.HasSuffix(lines[0], "; restart k0s") || !strings.Contains(got, "\n"+said) ||

@@ -6,7 +6,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
@@ -174,4 +176,15 @@ func (lb *LoadBalancer) configure(ctx context.Context, servers Servers) error {
 		lb.Report.Host(h.Conn.Name()).Done("done")
 		return nil
 	})
+}
+
+// VotersOf returns an active server for each voter.
+func VotersOf(s etcd.State) []haproxy.BackendServer {
+	var voters []haproxy.BackendServer
+	for _, m := range s.Members {
+		if address, err := ipaddr.Parse(m.PeerHost()); err == nil && !m.Idle() {
+			voters = append(voters, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: true})
+		}
+	}
+	return voters
 }

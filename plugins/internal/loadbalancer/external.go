@@ -75,7 +75,7 @@ func (k external) Add(id, title string, servers, _ Servers) step.Step {
 }
 
 // awaitForwarding waits until connections on every port have reached all of the servers.
-func awaitForwarding(ctx context.Context, cp *controlplane.ControlPlane, servers []haproxy.BackendServer) error {
+func awaitForwarding(ctx context.Context, cp *controlplane.Scope, servers []haproxy.BackendServer) error {
 	presented := map[int][]string{} // of all probes, because a single one may miss a server
 	condition := "the load balancer forwards to " + describe(servers)
 	return cp.AwaitEvery(ctx, probeInterval, condition, func(ctx context.Context) error {
@@ -150,12 +150,12 @@ func (k external) Drain(title string, t Target) step.Step {
 }
 
 // receives reports whether a test connection through the load balancer reached the controller.
-func receives(ctx context.Context, cp *controlplane.ControlPlane, t Target) bool {
+func receives(ctx context.Context, cp *controlplane.Scope, t Target) bool {
 	f := probe(ctx, cp, t.Servers)
 	return slices.ContainsFunc(f.Controllers, func(c health.Serving) bool { return len(f.Missing(c)) < len(f.Ports) })
 }
 
-func awaitDrained(ctx context.Context, cp *controlplane.ControlPlane, t Target) error {
+func awaitDrained(ctx context.Context, cp *controlplane.Scope, t Target) error {
 	line := cp.Report.Host(t.Name)
 	line.Update("waiting until it receives no connections")
 	last := time.Now()

@@ -19,11 +19,10 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -52,7 +51,7 @@ esac
 // world has three controllers that serve a different certificate on each port, and a load balancer in front of them.
 type world struct {
 	*machinetest.World
-	cp      *controlplane.ControlPlane
+	cp      *controlplane.Scope
 	servers string // the folder with a file for each of the load balancer's servers
 	closed  string // port that the load balancer doesn't forward
 
@@ -74,9 +73,7 @@ func newWorld(t *testing.T, servers ...string) *world {
 	for _, h := range w.Hosts {
 		h.Dial = w.dial
 	}
-	w.cp = controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w.World, nil, nil))
-	w.cp.Inspect(t.Context())
-	w.cp.ChooseSeed()
+	w.cp = scopeOf(t, w.World, nil, plan.Scope{})
 	return w
 }
 
@@ -135,10 +132,10 @@ func (w *world) dial(_, address string) (net.Conn, error) {
 	return near, nil
 }
 
-func kindOf(t *testing.T, cp *controlplane.ControlPlane) Kind {
+func kindOf(t *testing.T, cp *controlplane.Scope) Kind {
 	lb := New(cp.Settings, cp.File.LoadBalancer)
 	lb.Locate(t.Context(), cp)
-	return lb.Kind
+	return lb.For(cp).Kind
 }
 
 // onOutput is a writer that calls a function, like a user who reacts to a message.
@@ -259,10 +256,7 @@ func TestDrainAndRemove(t *testing.T) {
 func TestDrainKeepsTheLastServer(t *testing.T) {
 	w := newWorld(t, "10.10.2.2")
 	w.withProgram(t, program)
-	w.cp.Controllers()[2].Part = machine.Leaving
-	for _, m := range w.cp.Controllers() {
-		m.Voter = true
-	}
+	w.cp = leavingScope(t, w.World, w.cp.Controllers()[2])
 	leaving := Target{Name: "cp3", Servers: []haproxy.BackendServer{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
 	drain := kindOf(t, w.cp).Drain("", leaving)
 	if err := drain.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "doesn't forward ports 6443, 8132 and 9443 to any of the other") {
@@ -294,7 +288,7 @@ func TestCheck(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			c.change(t, w)
-			machinetest.ExpectProblems(t, kindOf(t, w.cp).CheckPorts(t.Context(), w.cp.Machines(), c.running), c.want...)
+			machinetest.ExpectProblems(t, kindOf(t, w.cp).CheckPorts(t.Context(), w.cp.Hosts(), c.running), c.want...)
 		})
 	}
 }

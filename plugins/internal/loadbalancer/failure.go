@@ -13,37 +13,39 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// TolerateFailed lets the run continue without unreachable hosts that no longer serve clients. If a host is only
-// unreachable over SSH, the run can't continue, because its HAProxy would keep sending requests to removed controllers.
-func (lb *LoadBalancer) TolerateFailed(ctx context.Context) {
+// FindDown finds the unreachable hosts that no longer serve clients. Commands can continue without those. They can't if
+// a host is only unreachable over SSH, because its HAProxy would keep sending requests to removed controllers.
+func (lb *LoadBalancer) FindDown(ctx context.Context) {
 	_ = host.Each(ctx, withoutFailed(lb.Unreachable), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
-		lb.tolerate(ctx, h, h.Problem)
+		h.failed.Store(lb.isDown(ctx, h))
 		return nil
 	})
 }
 
-// tolerate marks a host as failed, and reports whether the run can continue without it. Another host has to confirm
-// that it no longer serves clients. If the control plane's address belongs to the failed host, clients can't use the
-// API anyway.
-func (lb *LoadBalancer) tolerate(ctx context.Context, h *HAProxyMachine, problem error) bool {
+// WarnOfDown says that the command continues without the hosts that FindDown has found.
+func (lb *LoadBalancer) WarnOfDown() {
+	for _, h := range lb.Unreachable {
+		if h.failed.Load() {
+			lb.warnOfDown(h, h.Problem)
+		}
+	}
+}
+
+func (lb *LoadBalancer) warnOfDown(h *HAProxyMachine, problem error) {
+	lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. "+
+		"Once it's back, run `%s` to update it", h.At(problem), lb.Selection.Suggest("kubectl ha-init")))
+}
+
+// isDown reports whether another host confirms that a failed host no longer serves clients. If the control plane's
+// address belongs to the failed host, a command can't continue without it.
+func (lb *LoadBalancer) isDown(ctx context.Context, h *HAProxyMachine) bool {
 	if config.SameAddress(h.Entry.Address(), lb.Config.Address) {
 		return false
 	}
 	for _, other := range lb.Working() {
-		if other == h {
-			continue
+		if other != h && other.ping(ctx) == nil { // it may have failed, too
+			return !lb.serves(ctx, h, other)
 		}
-		if other.ping(ctx) != nil {
-			continue // it may have failed, too
-		}
-		if lb.serves(ctx, h, other) {
-			return false
-		}
-		if !h.failed.Swap(true) {
-			lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. "+
-				"Once it's back, run `%s` to update it", h.At(problem), lb.Selection.Suggest("kubectl ha-init")))
-		}
-		return true
 	}
 	return false
 }
@@ -83,10 +85,13 @@ func withoutFailed(hosts []*HAProxyMachine) []*HAProxyMachine {
 func (lb *LoadBalancer) Each(ctx context.Context, f func(context.Context, *HAProxyMachine) error) error {
 	return machine.Each(ctx, lb.Working(), lb.Parallel, func(ctx context.Context, h *HAProxyMachine) error {
 		err := f(ctx, h)
-		if errors.Is(err, host.ErrDisconnected) && lb.tolerate(ctx, h, err) {
-			return nil
+		if !errors.Is(err, host.ErrDisconnected) || !lb.isDown(ctx, h) {
+			return err
 		}
-		return err
+		if !h.failed.Swap(true) {
+			lb.warnOfDown(h, err)
+		}
+		return nil
 	})
 }
 

@@ -57,7 +57,7 @@ func TestFailedLoadBalancer(t *testing.T) {
 			delete(w.Hosts, "10.10.4.10")
 			lb = New(w.Settings, w.File.LoadBalancer)
 			lb.Inspect(t.Context(), w.Connect)
-			lb.TolerateFailed(t.Context())
+			lb.FindDown(t.Context())
 			if problems := lb.Problems(); (len(problems) == 0) != c.want {
 				t.Errorf("at the start: got %v", problems)
 			}
@@ -71,7 +71,7 @@ func TestFailedLoadBalancerReturns(t *testing.T) {
 	delete(w.Hosts, "10.10.4.10")
 	lb := New(w.Settings, w.File.LoadBalancer)
 	lb.Inspect(t.Context(), w.Connect)
-	lb.TolerateFailed(t.Context())
+	lb.FindDown(t.Context())
 	wait := AwaitQuiet("", lb, Target{Name: "cp1"})
 	if err := wait.Run(t.Context()); err != nil {
 		t.Errorf("while it's down: got %v", err)

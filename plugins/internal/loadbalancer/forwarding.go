@@ -27,7 +27,7 @@ const probeParallel = 40
 
 // probe finds out which of the controllers receive connections from the load balancer. It opens test connections to the
 // load balancer from every reachable host, because some load balancers never forward a connection back to its source.
-func probe(ctx context.Context, cp *controlplane.ControlPlane, controllers []haproxy.BackendServer) health.Forwarding {
+func probe(ctx context.Context, cp *controlplane.Scope, controllers []haproxy.BackendServer) health.Forwarding {
 	lb := cp.File.LoadBalancer
 	f := health.Forwarding{Address: lb.Address, Ports: lb.Ports.List(), Presented: map[int][]string{}}
 	type test struct {

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
@@ -14,7 +15,7 @@ import (
 // haProxy is HAProxy on hosts that kubectl-ha manages over SSH.
 type haProxy struct {
 	lb *LoadBalancer
-	cp *controlplane.ControlPlane
+	cp *controlplane.Scope
 }
 
 func (k haProxy) Add(id, title string, servers, before Servers) step.Step {
@@ -58,7 +59,7 @@ func (k haProxy) Verification(servers Servers, selection health.Selection) (stri
 			return "", err
 		}
 		list, _ := servers()
-		balancers := k.lb.Health(ctx)
+		balancers := slices.DeleteFunc(k.lb.Health(ctx), func(b health.LoadBalancer) bool { return k.lb.Find(b.ID).failed.Load() })
 		for i := range balancers {
 			balancers[i].Expires = time.Time{} // only ha-init issues certificates, so this isn't a problem of this run
 		}

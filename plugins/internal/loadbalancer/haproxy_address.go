@@ -23,7 +23,8 @@ func (k haProxy) CheckAddress(ctx context.Context, hosts []*machine.Machine) []e
 	if assigned, problems := lb.checkVirtualAddress(ctx); assigned {
 		return problems
 	}
-	if len(machine.FilterNew(hosts)) == 0 && len(cp.MissingExternalAddress()) == 0 {
+	bypasses := func(m *controlplane.Controller) bool { return cp.IsMember(m) && cp.Observed(m).Bypasses }
+	if len(machine.FilterNew(hosts)) == 0 && !slices.ContainsFunc(cp.Controllers(), bypasses) {
 		return nil // the hosts already use the address
 	}
 	address := lb.Config.Address
@@ -81,7 +82,7 @@ const listenCommand = "systemd-socket-activate --accept --inetd --listen=%s true
 // tryAddress connects from every controller to every port of the load balancer's address. If HAProxy doesn't listen on
 // a port yet, systemd listens there in the meantime. On hosts without systemd, that's not possible, so a refused
 // connection counts as success.
-func tryAddress(ctx context.Context, cp *controlplane.ControlPlane, lb *LoadBalancer) error {
+func tryAddress(ctx context.Context, cp *controlplane.Scope, lb *LoadBalancer) error {
 	var listening sync.WaitGroup
 	defer listening.Wait()
 	ctx, cancel := context.WithTimeout(ctx, min(tryTimeout, lb.Timeout))

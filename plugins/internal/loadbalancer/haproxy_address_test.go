@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
@@ -74,11 +74,9 @@ func TestCheckAddress(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.File.LoadBalancer.Address = c.address
 			c.change(w)
-			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
-			cp.Inspect(t.Context())
-			cp.ChooseSeed()
+			cp := scopeOf(t, w, nil, plan.Scope{})
 			kind := haProxy{balanced(t, w), cp}
-			machinetest.ExpectProblems(t, kind.CheckAddress(t.Context(), cp.Machines()), c.want...)
+			machinetest.ExpectProblems(t, kind.CheckAddress(t.Context(), controlplane.Machines(cp.Controllers())), c.want...)
 		})
 	}
 }

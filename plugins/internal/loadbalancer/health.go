@@ -17,7 +17,7 @@ import (
 func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	var mu sync.Mutex
 	var list []health.LoadBalancer
-	for _, h := range withoutFailed(lb.Unreachable) {
+	for _, h := range lb.Unreachable {
 		list = append(list, health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, nil, h.Problem)})
 	}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {

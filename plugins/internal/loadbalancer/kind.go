@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Kind is everything that depends on what's in front of the controllers. LoadBalancer.Locate chooses one.
+// Kind is everything that depends on what's in front of the controllers. LoadBalancer.For chooses one.
 type Kind interface {
 	// Add makes the load balancer forward connections to the active servers. For before, see Configure.
 	Add(id, title string, servers, before Servers) step.Step
@@ -54,13 +54,18 @@ const (
 
 type action = func(context.Context) error
 
-// Locate finds out which kind of load balancer it is, and whether HAProxy's certificates are from this cluster. Call it
-// after the controllers were inspected.
-func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlane) {
-	findAddress(ctx, cp)
+// Locate completes lb.Config with where the address leads, and finds out whether HAProxy's certificates are from this
+// cluster. Call it after the controllers were inspected.
+func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.Scope) {
+	findAddress(ctx, cp, lb.Config)
 	for _, h := range lb.Hosts {
-		h.checkCertificate(cp.HasCA)
+		h.checkCertificate(cp.State.Identity().HasCA)
 	}
+}
+
+// For returns the located load balancer in front of the controllers in a scope. Only that has a Kind.
+func (lb *LoadBalancer) For(cp *controlplane.Scope) *LoadBalancer {
+	lb = &LoadBalancer{Settings: lb.Settings, Config: cp.File.LoadBalancer, Hosts: lb.Hosts, Unreachable: lb.Unreachable}
 	base := unmanaged{cp, lb.Config}
 	switch {
 	case lb.Config.None:
@@ -76,6 +81,7 @@ func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlan
 	default:
 		lb.Kind = haProxy{lb, cp}
 	}
+	return lb
 }
 
 // Pause returns a step that stops new connections to a controller that's about to restart. Its Undo sends traffic to
@@ -83,7 +89,7 @@ func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.ControlPlan
 // keep traffic away from it.
 //
 // If it's the only controller, or if kubectl-ha can't change the load balancer, both do nothing.
-func (lb *LoadBalancer) Pause(title string, cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
+func (lb *LoadBalancer) Pause(title string, cp *controlplane.Scope, m *controlplane.Controller) step.Step {
 	run, undo := lb.pause(m)
 	if members, _ := cp.MemberServers(); len(members) == 1 {
 		run, undo = nothing, nothing

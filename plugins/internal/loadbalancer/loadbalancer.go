@@ -23,7 +23,7 @@ import (
 // LoadBalancer is the LoadBalancer document and the state of its hosts.
 type LoadBalancer struct {
 	*machine.Settings
-	Kind        // set by Locate
+	Kind        // set by For
 	Config      *config.LoadBalancer
 	Hosts       []*HAProxyMachine // that could be inspected
 	Unreachable []*HAProxyMachine
@@ -43,7 +43,7 @@ type HAProxyMachine struct {
 	expires   time.Time         // when that certificate ends; zero if there is none
 	certified bool              // it has a valid client certificate from this cluster for its health checks
 	renew     bool              // that certificate expires soon
-	failed    atomic.Bool       // the run continues without it, see TolerateFailed
+	failed    atomic.Bool       // it's unreachable, and another host has confirmed that it serves no clients
 
 	needsKeepalived bool // for the virtual address; set by checkVirtualAddress
 	noForwarding    bool // sshd is known not to allow it; set by Check
@@ -88,6 +88,16 @@ func (lb *LoadBalancer) Inspect(ctx context.Context, connect machine.ConnectFunc
 // Reinspect collects the state of the working hosts again, over the same connections.
 func (lb *LoadBalancer) Reinspect(ctx context.Context) error {
 	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return h.read(ctx, lb) })
+}
+
+// Find returns the host with this health.Host.ID, or nil. It may be unreachable.
+func (lb *LoadBalancer) Find(id string) *HAProxyMachine {
+	for _, h := range slices.Concat(lb.Hosts, lb.Unreachable) {
+		if h.Entry.Conn.ID() == id {
+			return h
+		}
+	}
+	return nil
 }
 
 // Close closes all connections.
@@ -139,7 +149,7 @@ func unlessAbsent(err error) error {
 	return err
 }
 
-// Problems lists the problems of hosts that couldn't be inspected, except for those that are tolerated.
+// Problems lists the problems of hosts that couldn't be inspected, except for those that serve no clients.
 func (lb *LoadBalancer) Problems() []error {
 	var problems []error
 	for _, h := range withoutFailed(lb.Unreachable) {

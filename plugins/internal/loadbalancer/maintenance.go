@@ -14,7 +14,7 @@ import (
 
 // Resume sends traffic to a controller again that an earlier run has paused. Meanwhile, the syncer may have disabled its
 // backend servers.
-func (lb *LoadBalancer) Resume(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller) error {
+func (lb *LoadBalancer) Resume(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller) error {
 	if err := lb.Pause("", cp, m).Undo(ctx); err != nil {
 		return err
 	}

@@ -6,10 +6,13 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -18,8 +21,7 @@ import (
 )
 
 // findAddress finds out where the address leads that clients use, if it isn't the one of an HAProxy host.
-func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
-	lb := cp.File.LoadBalancer
+func findAddress(ctx context.Context, cp *controlplane.Scope, lb *config.LoadBalancer) {
 	// The file doesn't say how the cluster really runs.
 	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" {
 		lb.None, lb.Address = false, cp.Seed.Config.ExternalAddress()
@@ -47,7 +49,6 @@ func findAddress(ctx context.Context, cp *controlplane.ControlPlane) {
 			"workers and kubectl can't connect until another controller has that address",
 			lb.Address, cp.Unreachable()[lost].Entry.Conn))
 		lb.None = true
-		cp.SetSeed(cp.Seed)
 	default:
 		// If no machine has the address, keepalived or kube-vip hasn't assigned it yet. A load balancer would have it.
 		lb.OnControllers = lost >= 0 ||
@@ -98,9 +99,9 @@ func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
 }
 
 // responds returns an error unless one of the controllers has the address, and its API server responds there.
-func responds(ctx context.Context, cp *controlplane.ControlPlane) error {
+func responds(ctx context.Context, cp *controlplane.Scope) error {
 	lb := cp.File.LoadBalancer
-	if len(cp.Holders(ctx)) == 0 {
+	if len(Holders(ctx, cp, cp.Controllers())) == 0 {
 		return errors.New("none has it")
 	}
 	_, err := machine.ServingCertificate(ctx, cp.Seed.Conn, hostPort(lb.Address, lb.Ports.KubeAPI))
@@ -113,13 +114,13 @@ const keepalivedService = "keepalived"
 // than a second.
 const moveTimeout = 20 * time.Second
 
-func awaitMove(ctx context.Context, cp *controlplane.ControlPlane) error {
+func awaitMove(ctx context.Context, cp *controlplane.Scope) error {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	return awaitResponse(ctx, cp, "another controller")
 }
 
-func awaitResponse(ctx context.Context, cp *controlplane.ControlPlane, holder string) error {
+func awaitResponse(ctx context.Context, cp *controlplane.Scope, holder string) error {
 	condition := holder + " has the address " + cp.File.LoadBalancer.Address
 	return cp.Await(ctx, condition, func(ctx context.Context) error { return responds(ctx, cp) })
 }
@@ -209,7 +210,7 @@ func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
 		ID:    removeID,
 		Title: "Release the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
-			if m == nil || len(cp.HoldersAmong(ctx, []*controlplane.Controller{m})) > 0 {
+			if m == nil || len(Holders(ctx, cp, []*controlplane.Controller{m})) > 0 {
 				return "", nil
 			}
 			return "the host no longer has it", nil
@@ -242,7 +243,7 @@ func isOwn(m *controlplane.Controller, address netip.Addr) bool {
 }
 
 // leaving returns the reachable controller that the target stands for, or nil.
-func leaving(cp *controlplane.ControlPlane, t Target) *controlplane.Controller {
+func leaving(cp *controlplane.Scope, t Target) *controlplane.Controller {
 	for _, m := range cp.Inspected() {
 		if slices.ContainsFunc(t.Servers, func(s haproxy.BackendServer) bool { return s.Address == m.Address }) {
 			return m
@@ -268,4 +269,51 @@ func (k onControllers) CheckRemoval(ctx context.Context, t Target, _ []haproxy.B
 			"set up a load balancer first with `kubectl ha-init --lb HOST -f FILE`", lb.Address, m.Name())}
 	}
 	return nil
+}
+
+// observeHolders returns the state of a virtual address that moves between the controllers.
+func observeHolders(ctx context.Context, cp *controlplane.Scope) *health.VirtualAddress {
+	var holders, unreachable []string
+	for _, m := range Holders(ctx, cp, cp.Controllers()) {
+		holders = append(holders, m.Name())
+	}
+	for _, m := range cp.Unreachable() {
+		unreachable = append(unreachable, m.Entry.Conn.String())
+	}
+	lb := cp.File.LoadBalancer
+	if _, err := netip.ParseAddr(lb.Address); err != nil && len(holders) > 1 { // a name can lead to several controllers
+		holders = []string{strings.Join(holders, ", ")}
+	}
+	by := health.UsersKeepalived
+	if lb.CPLB {
+		by = health.K0sKeepalived
+	}
+	v := &health.VirtualAddress{Address: lb.Address, Holders: holders, Unreachable: unreachable, By: by}
+	if inspected := cp.Inspected(); len(inspected) > 0 {
+		v.InitSystem = inspected[0].Facts.InitSystem
+	}
+	return v
+}
+
+// Holders returns those of the given controllers that have the load balancer's address now.
+func Holders(ctx context.Context, cp *controlplane.Scope, controllers []*controlplane.Controller) []*controlplane.Controller {
+	has := make([]bool, len(controllers))
+	_ = host.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
+		addresses, err := machine.Resolve(ctx, m.Conn, cp.File.LoadBalancer.Address)
+		for _, address := range addresses {
+			var found string
+			found, err = m.Conn.Output(ctx, shell.Format("ip -o addr show to %s", address), nil)
+			if err == nil && strings.TrimSpace(found) != "" {
+				has[slices.Index(controllers, m)] = true
+			}
+		}
+		return err
+	})
+	var holders []*controlplane.Controller
+	for i, m := range controllers {
+		if has[i] {
+			holders = append(holders, m)
+		}
+	}
+	return holders
 }

@@ -10,17 +10,15 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/kubernetes/fake"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 )
 
 // located returns a control plane with this externalAddress, but without a LoadBalancer document.
-func located(t *testing.T, address string, change func(w *machinetest.World)) (*machinetest.World, *controlplane.ControlPlane) {
+func located(t *testing.T, address string, change func(w *machinetest.World)) (*machinetest.World, *controlplane.Scope) {
 	t.Helper()
 	text, _, _ := strings.Cut(clusterFile, "---\n")
 	if address != "" {
@@ -28,11 +26,8 @@ func located(t *testing.T, address string, change func(w *machinetest.World)) (*
 	}
 	w := machinetest.New(t, text)
 	change(w)
-	cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, nil, nil))
-	cp.Inspect(t.Context())
-	cp.ChooseSeed()
-	findAddress(t.Context(), cp)
-	return w, cp
+	findAddress(t.Context(), scopeOf(t, w, nil, plan.Scope{}), w.File.LoadBalancer)
+	return w, scopeOf(t, w, nil, plan.Scope{})
 }
 
 // answers makes a host answer the commands that start with a text.
@@ -79,7 +74,7 @@ func TestLocate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, cp := located(t, c.address, c.change)
-			kind, lb := reflect.TypeOf(kindOf(t, cp)).Name(), cp.File.LoadBalancer
+			kind, lb := reflect.TypeOf(New(cp.Settings, cp.File.LoadBalancer).For(cp).Kind).Name(), cp.File.LoadBalancer
 			if kind != c.kind || lb.Address != c.want {
 				t.Errorf("got %s at %s, want %s at %s", kind, lb.Address, c.kind, c.want)
 			}
@@ -103,7 +98,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				w.Hosts[leaving].State.Addresses = append(w.Hosts[leaving].State.Addresses, netip.MustParseAddr(virtual))
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
-			cp.Controllers()[0].Part = machine.Leaving
+			cp = leavingScope(t, w, cp.Controllers()[0])
 			s := kindOf(t, cp).Drain("", Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
@@ -158,9 +153,7 @@ func TestForgottenLoadBalancer(t *testing.T) {
 			w := machinetest.New(t, cluster+"  k0s: {config: {spec: {api: {externalAddress: 10.10.4.10}}}}\n")
 			w.ControlPlane(first)
 			api := &kube.Cluster{Client: fake.NewClientset(note)}
-			cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
-			cp.Inspect(t.Context())
-			cp.ChooseSeed()
+			cp := scopeOf(t, w, api, plan.Scope{})
 			machinetest.ExpectProblems(t, kindOf(t, cp).CheckPorts(t.Context(), nil, true), c.want...)
 		})
 	}

@@ -16,7 +16,7 @@ import (
 
 // unmanaged is the base of all kinds without HAProxy hosts. It changes nothing.
 type unmanaged struct {
-	cp *controlplane.ControlPlane
+	cp *controlplane.Scope
 	lb *config.LoadBalancer
 }
 
@@ -59,7 +59,7 @@ func (k unmanaged) CheckRemoval(ctx context.Context, _ Target, _ []haproxy.Backe
 
 // checkForgotten returns an error if the cluster has HAProxy hosts, but neither the file nor --lb names any load
 // balancer. Then the command would leave HAProxy as it is.
-func checkForgotten(ctx context.Context, cp *controlplane.ControlPlane) []error {
+func checkForgotten(ctx context.Context, cp *controlplane.Scope) []error {
 	if cp.File.LoadBalancer.Line > 0 {
 		return nil
 	}
@@ -103,16 +103,16 @@ func (k none) Verification(servers Servers, _ health.Selection) (string, Check) 
 type floating struct{ unmanaged }
 
 func (k floating) Observe(ctx context.Context, _ []haproxy.BackendServer) *health.Endpoint {
-	return &health.Endpoint{URL: k.lb.APIServer(), VirtualAddress: k.cp.ObserveAddress(ctx)}
+	return &health.Endpoint{URL: k.lb.APIServer(), VirtualAddress: observeHolders(ctx, k.cp)}
 }
 
 func (k floating) Verification(_ Servers, selection health.Selection) (string, Check) {
 	return "virtual address", func(ctx context.Context) (string, error) {
-		return outcome(k.cp.ObserveAddress(ctx).Row(selection))
+		return outcome(observeHolders(ctx, k.cp).Row(selection))
 	}
 }
 
-// cplb is k0s's own control plane load balancing. It's part of k0s.yaml, so the package controlplane configures it.
+// cplb is k0s's own control plane load balancing. It's part of k0s.yaml, so package k0sconfig configures it.
 type cplb struct{ floating }
 
 func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []error {

@@ -26,12 +26,12 @@ func TestOnlyAControllerThatRunsTheVersionProvidesIt(t *testing.T) {
 	for _, m := range hosts[1:] {
 		m.New, m.Facts.K0sPath, m.Facts.K0sVersion = false, k0s.DefaultBinary, next
 	}
-	hosts[1].ControllerVersion = pinnedVersion // its binary was replaced
-	r, _ := machine.UpgradeTo(http.DefaultClient, hosts, hosts, config.K0s{Version: next})
+	donors := []machine.Donor{{Machine: hosts[1], Version: pinnedVersion}} // its binary was replaced
+	r, _ := machine.UpgradeTo(http.DefaultClient, hosts, donors, config.K0s{Version: next})
 	if got := r.Source(hosts[0]); !strings.HasPrefix(got, "download https://github.com/") {
 		t.Errorf("got %s", got)
 	}
-	hosts[2].ControllerVersion = next
+	r, _ = machine.UpgradeTo(http.DefaultClient, hosts, append(donors, machine.Donor{Machine: hosts[2], Version: next}), config.K0s{Version: next})
 	if got := r.Source(hosts[0]); got != "copy /usr/local/bin/k0s from cp3" {
 		t.Errorf("got %s", got)
 	}
@@ -65,7 +65,8 @@ func TestAPinnedChecksumAppliesToEverySource(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			w.ControlPlane("10.10.0.2")
 			hosts, conn := w.Machines()[:2], w.Hosts["10.10.1.2"]
-			hosts[0].ControllerVersion, w.Hosts["10.10.0.2"].Files[k0s.DefaultBinary] = pinnedVersion, wrong
+			w.Hosts["10.10.0.2"].Files[k0s.DefaultBinary] = wrong
+			donors := []machine.Donor{{Machine: hosts[0], Version: pinnedVersion}}
 			c.entry.Role, c.entry.Conn = config.RoleController, hosts[1].Entry.Conn
 			hosts[1].Entry, hosts[1].Facts.Arch = &c.entry, c.arch
 			if c.installed {
@@ -73,7 +74,7 @@ func TestAPinnedChecksumAppliesToEverySource(t *testing.T) {
 				conn.Files[k0s.DefaultBinary] = wrong
 			}
 			wants := config.K0s{Version: pinnedVersion, SHA256: map[string]string{"amd64": pin}}
-			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, wants, pinnedVersion)
+			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, donors, wants, pinnedVersion)
 			if len(problems) == 0 {
 				problems = []error{machine.InstallK0s("", w.Settings, r).Run(t.Context())}
 			}
@@ -90,7 +91,7 @@ func TestAPinnedChecksumAppliesToEverySource(t *testing.T) {
 func TestAMirrorWithoutAChecksumGetsAWarning(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.File.Cluster.Hosts[0].K0sDownloadURL = "https://mirror.example/k0s"
-	r, _ := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines()[:1], w.File.Cluster.K0s, "")
+	r, _ := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines()[:1], nil, w.File.Cluster.K0s, "")
 	s := machine.InstallK0s("", w.Settings, r)
 	lines, _ := s.Detail(t.Context())
 	_ = s.Run(t.Context()) // the host doesn't report a version

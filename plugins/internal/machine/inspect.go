@@ -122,7 +122,7 @@ func Close(hosts ...*Machine) {
 
 // InspectWorker collects the state of a worker, for Inspect.
 func (m *Machine) InspectWorker(ctx context.Context) error {
-	m.New, m.APIServer, m.CA, m.certifiedNode = true, "", "", ""
+	m.New, m.APIServer, m.KubeletCA, m.certifiedNode = true, "", "", ""
 	kubeconfig, err := m.K0s.KubeletKubeconfig(ctx)
 	if err != nil || kubeconfig == nil {
 		return err
@@ -136,7 +136,7 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 		return err
 	}
 	m.readNodeName(ctx, kubeconfig, ca)
-	m.CA, err = kube.Fingerprint(ca)
+	m.KubeletCA, err = kube.Fingerprint(ca)
 	return err
 }
 

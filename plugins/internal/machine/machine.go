@@ -23,6 +23,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -32,6 +33,10 @@ type Settings struct {
 	Parallel int           // number of hosts to work on at the same time
 	Timeout  time.Duration // for each condition that a step waits for
 	Report   *report.Reporter
+
+	// RequestTimeout is how long a host, an etcd member or an API server may take to respond before it counts as
+	// unreachable.
+	RequestTimeout time.Duration
 
 	Selection health.Selection // for suggested commands
 }
@@ -69,7 +74,13 @@ func (s *Settings) WithTimeout(ctx context.Context) (context.Context, context.Ca
 	return context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %s, see --timeout", s.Timeout))
 }
 
-// Machine is a controller or worker: its entry in the cluster file, the connection to it, and its state.
+// WithRequestTimeout returns a context that ends when a response takes too long.
+func (s *Settings) WithRequestTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, s.RequestTimeout, fmt.Errorf("no response within %s", s.RequestTimeout))
+}
+
+// Machine is a controller or worker: its entry in the cluster file, the connection to it, and what the code that works
+// on the host has to know about its system.
 type Machine struct {
 	Entry   *config.HostEntry
 	Address netip.Addr // that the other hosts use
@@ -78,20 +89,15 @@ type Machine struct {
 	K0s     *k0s.Instance
 
 	Inspected bool   // Inspect succeeded
-	Part      Part   // that it has in the run
-	Problem   error  // why Inspect failed, or why its Part is Failed
+	Problem   error  // why Inspect failed, or why the stage continues without this worker
 	New       bool   // it didn't belong to a cluster when it was inspected
-	CA        string // fingerprint of the cluster's CA; empty if the host doesn't belong to a cluster
 	APIServer string // URL that a worker's kubelet uses; empty if it hasn't joined
-
-	// ControllerVersion is the version of the running k0s, if the host is a controller and etcd lists it as a member.
-	// Only such a host may be the source of k0s for others.
-	ControllerVersion string
+	KubeletCA string // fingerprint of the CA that a worker's kubelet trusts; empty if it hasn't joined
 
 	Restarted time.Time // when RestartK0s or StartK0s last succeeded, on the host's clock
 
 	installPath   string // where Release installs the k0s binary
-	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by the CA in the field CA
+	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by KubeletCA
 	namesake      bool   // another controller has the same hostname
 	hooksPending  bool   // an interrupted run set up the host, but didn't run its "after" hooks
 	wrongK0s      bool   // its k0s binary has the wanted version, but not the pinned checksum
@@ -137,8 +143,11 @@ func FindNamesakes(controllers []*Machine) {
 	}
 }
 
-// BelongsToCluster reports whether the host has the CA of a cluster.
-func (m *Machine) BelongsToCluster() bool { return m.CA != "" }
+// ID returns the host's health.Host.ID.
+func (m *Machine) ID() string { return m.Entry.Conn.ID() }
+
+// In reports whether the host is one of those in a plan.
+func (m *Machine) In(hosts []plan.Host) bool { return plan.Host{ID: m.ID()}.In(hosts) }
 
 // ServiceName returns the name of k0s's system service.
 func (m *Machine) ServiceName() string {

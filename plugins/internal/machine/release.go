@@ -19,6 +19,7 @@ import (
 // Release is the k0s version of new hosts, and where each of them gets its binary.
 type Release struct {
 	hosts   []*Machine
+	donors  []Donor
 	web     *http.Client
 	version string            // empty if any version will do
 	pinned  map[string]string // checksums by architecture; nil if the cluster file has none
@@ -27,12 +28,18 @@ type Release struct {
 	warning sync.Once         // about a mirror
 }
 
+// Donor is a controller that etcd lists as a voter. Only such a host may be the source of k0s for others.
+type Donor struct {
+	*Machine
+	Version string // of the running k0s
+}
+
 // ChooseRelease chooses the k0s version for new hosts, and checks the binaries that they already have or get from this
 // machine. The version is that of the running cluster, or else the one that the cluster file wants. If running is
 // empty, there's no cluster yet.
-func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, wants config.K0s,
+func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, donors []Donor, wants config.K0s,
 	running string) (*Release, []error) {
-	r := &Release{hosts: hosts, web: web, pinned: wants.SHA256, files: map[string]File{}}
+	r := &Release{hosts: hosts, donors: donors, web: web, pinned: wants.SHA256, files: map[string]File{}}
 	var err error
 	if r.version, err = chooseVersion(ctx, web, FilterNew(hosts), wants, running); err != nil {
 		return nil, []error{err}
@@ -134,14 +141,11 @@ func (r *Release) originOf(m *Machine) origin { return originOf(m, r.version, r.
 // donor returns a controller from which the host can copy k0s, or nil if there's none. It has to run the same version,
 // on the same architecture. A worker is never the source, because it would become root on the other host.
 func (r *Release) donor(m *Machine) *Machine {
-	for _, other := range r.hosts {
-		if other.New { // it may be getting its own binary right now
-			continue
-		}
-		runs := other.ControllerVersion != "" && k0s.SameVersion(other.ControllerVersion, r.version)
+	for _, other := range r.donors {
+		runs := k0s.SameVersion(other.Version, r.version)
 		has := other.Facts.K0sPath != "" && k0s.SameVersion(other.Facts.K0sVersion, r.version) && !other.wrongK0s
 		if runs && has && other.Facts.Arch == m.Facts.Arch {
-			return other
+			return other.Machine
 		}
 	}
 	return nil

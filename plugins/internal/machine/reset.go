@@ -56,7 +56,7 @@ func (m *Machine) CheckInstallation() error {
 			"file", dataDir)
 	case runsKubelet && !m.Installed():
 		return errors.New("it runs a kubelet without k0s, so it belongs to another cluster: correct the cluster file")
-	case m.BelongsToCluster() && m.Facts.K0sPath == "":
+	case !m.New && m.Facts.K0sPath == "":
 		return errors.New("it has k0s's data, but no k0s binary to reset it with: install k0s, or set k0sInstallPath")
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
@@ -240,7 +242,7 @@ func TestChooseRelease(t *testing.T) {
 			w := machinetest.New(t, machinetest.ClusterFile)
 			hosts := w.Machines()
 			c.change(w, hosts)
-			_, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, w.File.Cluster.K0s, "")
+			_, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, nil, w.File.Cluster.K0s, "")
 			machinetest.ExpectProblems(t, problems, c.want...)
 		})
 	}
@@ -266,7 +268,7 @@ func TestInstallK0s(t *testing.T) {
 			return "", nil
 		}
 	}
-	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines(), w.File.Cluster.K0s, "")
+	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines(), nil, w.File.Cluster.K0s, "")
 	machinetest.ExpectProblems(t, problems)
 	s := machine.InstallK0s("", w.Settings, r)
 	if err := s.Run(t.Context()); err != nil {
@@ -314,7 +316,7 @@ func TestInstallPath(t *testing.T) {
 				return "", nil
 			}
 			hosts := w.Machines()[:1]
-			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, w.File.Cluster.K0s, "")
+			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, nil, w.File.Cluster.K0s, "")
 			machinetest.ExpectProblems(t, problems)
 			if err := machine.InstallK0s("", w.Settings, r).Run(t.Context()); err != nil {
 				t.Fatal(err)
@@ -346,8 +348,8 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 		}
 	}
 	hosts := w.Machines()
-	hosts[0].ControllerVersion, hosts[1].ControllerVersion = version, version
-	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, w.File.Cluster.K0s, version)
+	donors := []machine.Donor{{Machine: hosts[0], Version: version}, {Machine: hosts[1], Version: version}}
+	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, donors, w.File.Cluster.K0s, version)
 	machinetest.ExpectProblems(t, problems)
 	s := machine.InstallK0s("", w.Settings, r)
 	lines, err := s.Detail(t.Context())
@@ -378,6 +380,31 @@ func TestResetOnlyDeletesTheNetworkPluginOfHostsWithPods(t *testing.T) {
 		err := machine.Reset("", w.Settings, []*machine.Machine{m}).Run(t.Context())
 		if did := h.Did(); err != nil || strings.Contains(did, "/etc/cni") != (m.Entry.Role != config.RoleController) {
 			t.Errorf("%s: got %v after:\n%s", m.Entry.Role, err, did)
+		}
+	}
+}
+
+func TestNameTaken(t *testing.T) {
+	m := machinetest.New(t, machinetest.ClusterFile).Machines()[1]
+	node := func(name string, addresses ...string) []kube.Node {
+		n := kube.Node{Name: name}
+		for _, a := range addresses {
+			n.Addresses = append(n.Addresses, netip.MustParseAddr(a))
+		}
+		return []kube.Node{n}
+	}
+	for name, c := range map[string]struct {
+		nodes []kube.Node
+		taken bool
+	}{
+		"no Node":                {nil, false},
+		"another name":           {node("cp9", "10.10.9.2"), false},
+		"its own Node":           {node("cp2", "10.10.1.2"), false},
+		"another host's Node":    {node("cp2", "10.10.9.2"), true},
+		"Node without addresses": {node("cp2"), false},
+	} {
+		if err := m.CheckNodeName(c.nodes); (err != nil) != c.taken {
+			t.Errorf("%s: got %v", name, err)
 		}
 	}
 }

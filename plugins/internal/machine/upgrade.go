@@ -11,10 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// UpgradeTo returns a release for the running hosts that get another binary. The controllers can be its source. If the
-// cluster file has no version, only the binaries in k0sBinaryPath count.
-func UpgradeTo(web *http.Client, hosts, controllers []*Machine, wants config.K0s) (*Release, []error) {
-	r := &Release{hosts: controllers, web: web, version: wants.Version, pinned: wants.SHA256, files: map[string]File{}}
+// UpgradeTo returns a release for the running hosts that get another binary. If the cluster file has no version, only
+// the binaries in k0sBinaryPath count.
+func UpgradeTo(web *http.Client, hosts []*Machine, donors []Donor, wants config.K0s) (*Release, []error) {
+	r := &Release{donors: donors, web: web, version: wants.Version, pinned: wants.SHA256, files: map[string]File{}}
 	var problems []error
 	for _, m := range hosts {
 		problems = append(problems, Problems(r.measure(m))...)

@@ -20,7 +20,7 @@ import (
 // Allow allows an installed syncer to send traffic to all controllers, and copies its image to the joining hosts. It
 // looks for the syncer's files on the hosts, because the cluster file may not mention the syncer.
 func Allow(
-	title string, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer, joining []*machine.Machine,
+	title string, cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, joining []*machine.Machine,
 ) step.Step {
 	a := allowance{cp: cp, lb: lb, joining: joining}
 	return step.Step{
@@ -43,7 +43,7 @@ func Allow(
 
 // allowance lets the syncer use new controllers.
 type allowance struct {
-	cp      *controlplane.ControlPlane
+	cp      *controlplane.Scope
 	lb      *loadbalancer.LoadBalancer
 	joining []*machine.Machine
 }

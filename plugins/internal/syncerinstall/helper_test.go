@@ -15,10 +15,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 // balanced returns the inspected load balancer of the hosts.
@@ -40,9 +40,7 @@ func installation(t *testing.T, w *machinetest.World, api *kube.Cluster) *Instal
 	if err != nil {
 		t.Fatal(err)
 	}
-	cp := controlplane.New(w.Settings, w.File, controlplanetest.Connectors(w, etcdtest.New(), api))
-	cp.Inspect(t.Context())
-	cp.ChooseSeed()
+	cp := observetest.New(t, w, etcdtest.New(), api).Scope()
 	w.Hosts["10.10.4.10"].Forget()
 	return &Installation{cp: cp, lb: balanced(t, w), hosts: w.Machines(), helpers: map[string]machine.File{"amd64": helper}}
 }
@@ -129,7 +127,7 @@ func TestAllow(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	h := w.Hosts["10.10.4.10"]
 	i := installation(t, w, nil)
-	s := Allow("", i.cp, i.lb, append(i.cp.Machines()[1:], i.hosts[3]))
+	s := Allow("", i.cp, i.lb, append(controlplane.Machines(i.cp.Controllers())[1:], i.hosts[3]))
 	skip := func() string {
 		t.Helper()
 		reason, err := s.Skip(t.Context())

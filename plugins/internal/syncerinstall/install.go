@@ -23,13 +23,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // Installation installs the syncer, if the cluster file enables it.
 type Installation struct {
-	cp      *controlplane.ControlPlane
+	cp      *controlplane.Scope
 	lb      *loadbalancer.LoadBalancer
 	hosts   []*machine.Machine      // that may run its pods
 	helpers map[string]machine.File // ha-lb-helper, by architecture
@@ -40,7 +41,7 @@ const notEnabled = "the syncer isn't enabled in the cluster file"
 
 // Check finds what the installation needs on this machine, or downloads it from the release. It returns the problems
 // that would prevent the installation. The syncer's pods can run on the given hosts.
-func Check(ctx context.Context, from Release, cp *controlplane.ControlPlane, lb *loadbalancer.LoadBalancer,
+func Check(ctx context.Context, from Release, cp *controlplane.Scope, lb *loadbalancer.LoadBalancer,
 	hosts []*machine.Machine) (*Installation, []error) {
 	s := &Installation{cp: cp, lb: lb, hosts: hosts, helpers: map[string]machine.File{}}
 	wants := lb.Config.Syncer
@@ -124,7 +125,7 @@ func (s *Installation) waitsFor(ctx context.Context, k *kube.Cluster) (string, e
 		return "", err
 	case !slices.ContainsFunc(nodes, func(n kube.Node) bool { return n.MayRunSyncer }):
 		return "installed; it starts once a Node has the label " + kube.SyncerNodeLabel, nil
-	case s.cp.NeedsNetwork(nodes):
+	case k0sconfig.NeedsNetwork(s.cp, nodes):
 		return "installed; it starts once the cluster has a network plugin", nil
 	}
 	return "", nil

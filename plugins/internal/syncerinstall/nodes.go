@@ -47,7 +47,7 @@ func nodeOf(m *machine.Machine, nodes []kube.Node) *kube.Node {
 }
 
 // unlabeled returns the hosts whose Nodes need the label. That includes new hosts that don't have a Node yet.
-func unlabeled(ctx context.Context, cp *controlplane.ControlPlane, all []*machine.Machine) ([]*machine.Machine, error) {
+func unlabeled(ctx context.Context, cp *controlplane.Scope, all []*machine.Machine) ([]*machine.Machine, error) {
 	nodes, err := cp.Nodes(ctx)
 	if err != nil && !errors.Is(err, controlplane.ErrNotRunning) { // in a dry run, there may be no API yet
 		return nil, err
@@ -67,7 +67,7 @@ func labelLines(hosts []*machine.Machine) []string {
 }
 
 // label labels the Nodes of the hosts, once they exist.
-func label(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.Machine) error {
+func label(ctx context.Context, cp *controlplane.Scope, hosts []*machine.Machine) error {
 	k, err := cp.API(ctx)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func label(ctx context.Context, cp *controlplane.ControlPlane, hosts []*machine.
 }
 
 // LabelNodes lets the pods of an installed syncer run on the controllers that have joined.
-func LabelNodes(title string, cp *controlplane.ControlPlane) step.Step {
+func LabelNodes(title string, cp *controlplane.Scope) step.Step {
 	return step.Step{
 		ID:    "label-nodes",
 		Title: title,
@@ -99,17 +99,17 @@ func LabelNodes(title string, cp *controlplane.ControlPlane) step.Step {
 			if installed, err := k.HasSyncer(ctx); err != nil || !installed {
 				return "the syncer isn't installed", err
 			}
-			if hosts, err := unlabeled(ctx, cp, cp.Machines()); err != nil || len(hosts) > 0 {
+			if hosts, err := unlabeled(ctx, cp, controlplane.Machines(cp.Controllers())); err != nil || len(hosts) > 0 {
 				return "", err
 			}
 			return "nothing to change", nil
 		},
 		Detail: func(ctx context.Context) ([]string, error) {
-			hosts, err := unlabeled(ctx, cp, cp.Machines())
+			hosts, err := unlabeled(ctx, cp, controlplane.Machines(cp.Controllers()))
 			return labelLines(hosts), err
 		},
 		Run: func(ctx context.Context) error {
-			hosts, err := unlabeled(ctx, cp, cp.Machines())
+			hosts, err := unlabeled(ctx, cp, controlplane.Machines(cp.Controllers()))
 			if err != nil {
 				return err
 			}

@@ -20,11 +20,11 @@ import (
 
 // RenewCertificates carries out plan.RenewCertificates.
 func (r *Updater) RenewCertificates(a plan.RenewCertificates) step.Step {
-	cp, expired := r.cp, r.controllers(a.Hosts)
+	cp, expired := r.cp, r.cp.FindAll(a.Hosts)
 	writes, lines := r.withNewLifetimes(a)
 	return step.Step{Detail: fixed(lines), Run: func(ctx context.Context) error {
 		for i, m := range expired {
-			restart := cp.RestartBroken(m, writes[i])
+			restart := rollout.RestartBroken(cp, m, writes[i])
 			restart.Host.Check = func(ctx context.Context) error { return checkServing(ctx, cp, m, expired) }
 			restart.Host.Await = []step.Step{awaitPeerPort(cp, m)}
 			if err := renewCustom(ctx, m, restart); err != nil {
@@ -45,7 +45,7 @@ func (r *Updater) withNewLifetimes(a plan.RenewCertificates) (writes []step.Step
 
 // checkServing returns a cli.RefusedError if a restart would cost the quorum while a controller with valid certificates
 // serves clients. Expired certificates keep us from asking etcd, so the function looks at the peer ports.
-func checkServing(ctx context.Context, cp *controlplane.ControlPlane, m *controlplane.Controller,
+func checkServing(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller,
 	expired []*controlplane.Controller) error {
 	serves := func(c *controlplane.Controller) bool { return !slices.Contains(expired, c) && c.Ready(ctx) == nil }
 	if !slices.ContainsFunc(cp.Controllers(), serves) || !machine.CompletesHandshake(ctx, m.Conn, peerPort(m)) {
@@ -54,7 +54,7 @@ func checkServing(ctx context.Context, cp *controlplane.ControlPlane, m *control
 	var down []string
 	voters := 0
 	for _, c := range slices.Concat(cp.Controllers(), cp.Unreachable()) {
-		if c.Inspected && !c.EtcdData {
+		if c.Inspected && !cp.Observed(c).EtcdData {
 			continue
 		}
 		if voters++; !machine.CompletesHandshake(ctx, m.Conn, peerPort(c)) {
@@ -76,7 +76,7 @@ func peerPort(m *controlplane.Controller) string {
 }
 
 // awaitPeerPort waits until etcd presents a valid certificate to its peers. etcd does that without a quorum.
-func awaitPeerPort(cp *controlplane.ControlPlane, m *controlplane.Controller) step.Step {
+func awaitPeerPort(cp *controlplane.Scope, m *controlplane.Controller) step.Step {
 	return step.Step{Title: "waiting for etcd", Run: func(ctx context.Context) error {
 		return cp.AwaitK0s(ctx, m.Machine, "etcd runs on "+m.Name(), func(ctx context.Context) error {
 			certificate, err := machine.ServingCertificate(ctx, m.Conn, peerPort(m))

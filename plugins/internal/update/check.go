@@ -26,7 +26,7 @@ func (r *Updater) CheckSettings(ctx context.Context, p plan.Plan) []error {
 	validated := machine.Filter(drift.Changed(affected), func(u *drift.Update) bool {
 		return u.Upgrade == "" // otherwise, StageK0s validates the settings with the new binary
 	})
-	if voters := r.voters(); len(r.Drift.Dynamic.Fields) > 0 && len(voters) > 0 {
+	if voters := r.voters(); len(r.drift.Dynamic.Fields) > 0 && len(voters) > 0 {
 		if affected = voters; !slices.Contains(validated, voters[0]) {
 			validated = append(validated, voters[0])
 		}

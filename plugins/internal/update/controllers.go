@@ -6,11 +6,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // UpdateClusterConfig carries out plan.UpdateClusterConfig.
 func (r *Updater) UpdateClusterConfig() step.Step {
-	cp, d := r.cp, r.Drift.Dynamic
+	cp, d := r.cp, r.drift.Dynamic
 	return step.Step{
 		Detail: fixed([]string{drift.Table("kube-system/k0s:", d.Changes)}),
 		Run: func(ctx context.Context) error {
@@ -18,7 +20,7 @@ func (r *Updater) UpdateClusterConfig() step.Step {
 			if err != nil {
 				return err
 			}
-			applied, err := cp.DesiredConfig(cp.Seed).ClusterWide().YAML()
+			applied, err := k0sconfig.Desired(cp, cp.Seed).ClusterWide().YAML()
 			if err != nil {
 				return err
 			}
@@ -29,7 +31,7 @@ func (r *Updater) UpdateClusterConfig() step.Step {
 
 // UpdateControllers carries out plan.UpdateControllers.
 func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
-	cp, lb, updates := r.cp, r.op.LoadBalancer, r.updates(a.Hosts)
+	cp, lb, updates := r.cp, r.lb, r.updates(a.Hosts)
 	return step.Step{
 		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, false)) },
 		Run: func(ctx context.Context) error {
@@ -38,7 +40,7 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 				return err
 			}
 			for i, u := range updates {
-				restart := cp.Restart(u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
+				restart := rollout.Restart(cp, u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
 				if a.Renew {
 					err = renewCustom(ctx, u.Controller, restart)
 				}

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
 // Describe lists what a plan repairs, and what it changes on the hosts and on this machine.
@@ -40,13 +40,13 @@ func (r *Updater) Describe(p plan.Plan) string {
 		case plan.UpdateNodes:
 			changes.Nodes = r.nodes(a)
 		case plan.UpdateClusterConfig:
-			changes.Dynamic = r.Drift.Dynamic
+			changes.Dynamic = r.drift.Dynamic
 		case plan.UpdateControllers:
 			changes.Controllers = r.shown(a.Hosts, false)
 		case plan.UpdateWorkers:
 			changes.Workers = r.shown(a.Hosts, a.NewConfig)
 		case plan.RenewKubeconfigs:
-			local = list("Changes on this machine:", operation.DescribeRenewals(a.Admins))
+			local = list("Changes on this machine:", DescribeRenewals(a.Admins))
 		}
 	}
 	switch text := changes.String(); {
@@ -118,4 +118,13 @@ func detail(ctx context.Context, updates []*drift.Update) ([]string, error) {
 		}
 	}
 	return lines, nil
+}
+
+// DescribeRenewals returns a line for each certificate that plan.RenewKubeconfigs replaces.
+func DescribeRenewals(admins []kube.Admin) []string {
+	lines := make([]string, len(admins))
+	for i, a := range admins {
+		lines[i] = fmt.Sprintf("%s: replace the client certificate of %s", a.File, a.User)
+	}
+	return lines
 }

@@ -17,7 +17,7 @@ func (r *Updater) CheckEncryption(ctx context.Context) []error {
 }
 
 // checkEncryption is like CheckEncryption, for these updates of all controllers.
-func checkEncryption(ctx context.Context, cp *controlplane.ControlPlane, controllers []*drift.Update) []error {
+func checkEncryption(ctx context.Context, cp *controlplane.Scope, controllers []*drift.Update) []error {
 	if len(drift.Changed(controllers)) == 0 {
 		return nil
 	}
@@ -73,7 +73,7 @@ func checkRollout(before, after []encryption.Config) error {
 }
 
 // checkUnused returns an error if etcd still has objects that were written with a key.
-func checkUnused(ctx context.Context, cp *controlplane.ControlPlane, use encryption.Use) error {
+func checkUnused(ctx context.Context, cp *controlplane.Scope, use encryption.Use) error {
 	lacks := fmt.Sprintf("the new encryption configuration lacks %s for %s", use.Key, use.Resource)
 	if !use.Checkable() {
 		return fmt.Errorf("%s, which older objects may still need: keep it in the last place", lacks)

@@ -7,7 +7,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // RestartFailed carries out plan.RestartFailed.
@@ -15,11 +17,11 @@ func (r *Updater) RestartFailed(action plan.RestartFailed) step.Step {
 	cp, updates := r.cp, r.repairs(action.Hosts)
 	return step.Step{Detail: fixed(describeRepairs(updates)), Run: func(ctx context.Context) error {
 		for _, u := range updates {
-			if isAmong(u, action.Down) && u.Controller.Ready(ctx) == nil {
+			if u.In(action.Down) && u.Controller.Ready(ctx) == nil {
 				continue
 			}
 			a := newAttempt(cp, u, nil)
-			restart := cp.RestartFailed(u.Controller, a.writeStep())
+			restart := rollout.RestartFailed(cp, u.Controller, a.writeStep())
 			restart.Change.Offline = step.Step{Run: a.writeManifests}
 			restart.Host.Await = []step.Step{awaitPeerPort(cp, u.Controller)} // its API server may need the next restart
 			if err := restart.Run(ctx, cp.Report); err != nil {
@@ -36,7 +38,7 @@ func (r *Updater) repairs(hosts []plan.Host) []*drift.Update { return r.forRepai
 func (r *Updater) forRepair(updates []*drift.Update) []*drift.Update {
 	repairs := make([]*drift.Update, len(updates))
 	for i, u := range updates {
-		repairs[i] = u.ForRepair(r.cp.KeptFlags())
+		repairs[i] = u.ForRepair(k0sconfig.KeptFlags(r.cp))
 	}
 	return repairs
 }

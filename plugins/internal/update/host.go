@@ -36,12 +36,12 @@ func each(ctx context.Context, s *machine.Settings, updates []*drift.Update,
 // interrupted, the next run finds the copy, and repeats everything for this host.
 type attempt struct {
 	*drift.Update
-	cp      *controlplane.ControlPlane
+	cp      *controlplane.Scope
 	node    kube.Node // before the update
 	awaited string    // the Node that the settings on the host register; empty for none
 }
 
-func newAttempt(cp *controlplane.ControlPlane, u *drift.Update, nodes []kube.Node) *attempt {
+func newAttempt(cp *controlplane.Scope, u *drift.Update, nodes []kube.Node) *attempt {
 	a := &attempt{Update: u, cp: cp}
 	if n := u.OwnNode(nodes); n != nil {
 		a.node = *n
@@ -145,7 +145,7 @@ func (a *attempt) awaitNode(ctx context.Context) error {
 		return nil
 	}
 	a.line().Update("waiting for its Node")
-	return a.cp.AwaitNode(ctx, a.Machine, a.awaited, func(n kube.Node) bool { return n.Ready || !a.node.Ready })
+	return rollout.AwaitNode(ctx, a.cp, a.Machine, a.awaited, func(n kube.Node) bool { return n.Ready || !a.node.Ready })
 }
 
 // withRest adds to an error which hosts weren't changed.

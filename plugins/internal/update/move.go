@@ -2,7 +2,6 @@ package update
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -15,9 +14,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // moves returns the connections to moved controllers.
@@ -32,17 +33,17 @@ func (r *Updater) moves(planned plan.Moves) []controlplane.Move {
 // CheckMoves returns the reasons to doubt that the hosts have moved, and why their new addresses wouldn't work.
 func (r *Updater) CheckMoves(ctx context.Context, p plan.Plan) []error {
 	a, _ := plan.Find[plan.MoveMembers](p)
-	cp, lb, moves := r.cp, r.op.LoadBalancer, r.moves(a.Moves)
-	problems := cp.CheckMoves(ctx, moves)
+	cp, lb, moves := r.cp, r.lb, r.moves(a.Moves)
+	problems := preflight.Moves(ctx, cp, moves)
 	if len(problems) > 0 {
 		return problems
 	}
 	for _, v := range moves {
-		err := operation.CheckRoute(ctx, cp.Seed.Conn, etcd.PeerAt(v.Address))
+		err := preflight.Route(ctx, cp.Seed.Conn, etcd.PeerAt(v.Address))
 		problems = append(problems, machine.Problems(v.At(err))...)
 	}
-	lb.TolerateFailed(ctx)
-	return slices.Concat(problems, cp.CheckHosts(lb.Config), lb.Problems(), lb.CheckConfigured(), lb.Check(ctx, nil, nil))
+	lb.WarnOfDown()
+	return slices.Concat(problems, preflight.Controllers(cp), lb.Problems(), lb.CheckConfigured(), lb.Check(ctx, nil, nil))
 }
 
 // eachMoved returns a step that works on one moved host after the other.
@@ -60,12 +61,12 @@ func (r *Updater) eachMoved(moves plan.Moves, run func(context.Context, controlp
 // BeginMove carries out plan.BeginMove.
 func (r *Updater) BeginMove(a plan.BeginMove) step.Step {
 	return r.eachMoved(a.Moves, func(ctx context.Context, v controlplane.Move) error {
-		return v.K0s.WriteCheckpoint(ctx, checkpointOf(v))
+		return v.K0s.WriteCheckpoint(ctx, r.checkpointOf(v))
 	})
 }
 
-func checkpointOf(v controlplane.Move) k0s.Checkpoint {
-	return k0s.Checkpoint{Cluster: v.CA, Began: time.Now(), MovedFrom: v.From.String()}
+func (r *Updater) checkpointOf(v controlplane.Move) k0s.Checkpoint {
+	return k0s.Checkpoint{Cluster: r.cp.Observed(v.Controller).CA, Began: time.Now(), MovedFrom: v.From.String()}
 }
 
 // MoveMembers carries out plan.MoveMembers.
@@ -91,11 +92,7 @@ func (r *Updater) MoveMembers(a plan.MoveMembers) step.Step {
 					return err
 				}
 			}
-			members, err := r.cp.EtcdMembers(ctx)
-			if err != nil {
-				return err
-			}
-			return errors.Join(r.cp.CompareMembers(members)...)
+			return r.cp.ReadMembers(ctx)
 		},
 	}
 }
@@ -127,8 +124,8 @@ func (r *Updater) RestartMoved(a plan.RestartMoved) step.Step {
 	s := r.eachMoved(a.Moves, r.restartMoved)
 	s.Detail = func(ctx context.Context) ([]string, error) {
 		var lines []string
-		for _, m := range r.controllers(a.Hosts) {
-			detail, err := r.cp.DetailAddress(ctx, m)
+		for _, m := range r.cp.FindAll(a.Hosts) {
+			detail, err := k0sconfig.DetailAddress(ctx, r.cp, m)
 			if err != nil {
 				return nil, err
 			}
@@ -142,20 +139,20 @@ func (r *Updater) RestartMoved(a plan.RestartMoved) step.Step {
 // restartMoved restarts k0s with the new address, unless an interrupted run has done that.
 func (r *Updater) restartMoved(ctx context.Context, v controlplane.Move) error {
 	cp, line := r.cp, r.cp.Report.Host(v.Name())
-	if v.Certified(ctx) && v.Running() && v.Ready(ctx) == nil {
+	certified, _ := v.CertifiedAddress(ctx) // a restart renews the certificate
+	if certified == v.Address && v.Running() && v.Ready(ctx) == nil {
 		line.Done("already uses " + v.Address.String())
 		return nil
 	}
 	write := step.Step{Title: "changing its settings", Run: func(ctx context.Context) error {
-		return cp.WriteAddress(ctx, v.Controller)
+		return k0sconfig.WriteAddress(ctx, cp, v.Controller)
 	}}
-	restart := cp.RestartBroken(v.Controller, write)
+	restart := rollout.RestartBroken(cp, v.Controller, write)
 	restart.Host.Check = func(ctx context.Context) error {
-		state, _, _ := cp.Ask(ctx, cp.Controllers())
-		return checkStop(state, v.Member)
+		return checkStop(cp.Poll(ctx).State, v.Member)
 	}
 	restart.Change.Offline = step.Step{Title: "stopping k0s", Run: func(ctx context.Context) error {
-		return v.K0s.Halt(ctx, checkpointOf(v)) // its API server would wait half a minute for etcd
+		return v.Halt(ctx, r.checkpointOf(v)) // its API server would wait half a minute for etcd
 	}}
 	if err := restart.Run(ctx, cp.Report); err != nil {
 		return err
@@ -175,7 +172,7 @@ func checkStop(s etcd.State, member etcd.Member) error {
 
 // RemovePreviousAddresses carries out plan.RemovePreviousAddresses.
 func (r *Updater) RemovePreviousAddresses(a plan.RemovePreviousAddresses) step.Step {
-	lb := r.op.LoadBalancer
+	lb := r.lb
 	var previous loadbalancer.Target
 	var lines []string
 	for _, v := range a.Moves {

@@ -15,7 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation/operationtest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
 
 const cp1, cp2, cp3, previous = "10.10.0.2", "10.10.1.2", "10.10.2.2", "10.10.9.9"
@@ -75,9 +75,9 @@ func TestFindAndCheckMoves(t *testing.T) {
 				c.change(w, e)
 			}
 			client, dynamic := kubetest.New()
-			op := operationtest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
-			r, state := New(op, node.Options{}), op.State(t.Context())
-			r.Compare(t.Context(), state)
+			hosts := observetest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
+			cp, state := hosts.Scope(), hosts.State()
+			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp), node.Options{})
 			p := plan.Make(state, plan.Update{})
 			a, moves := plan.Find[plan.MoveMembers](p)
 			if c.problem != "" {

@@ -8,14 +8,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // nodes returns what has to change on the Nodes of an action.
 func (r *Updater) nodes(a plan.UpdateNodes) []*drift.NodeUpdate {
-	return machine.Filter(r.Drift.Nodes, func(n *drift.NodeUpdate) bool { return isAmong(n.Host, a.Hosts) })
+	return machine.Filter(r.drift.Nodes, func(n *drift.NodeUpdate) bool { return n.Host.In(a.Hosts) })
 }
 
 // UpdateNodes carries out plan.UpdateNodes. If the stage fails, the Nodes of hosts that keep their previous flags get
@@ -53,8 +53,8 @@ func (r *Updater) UpdateNodes(a plan.UpdateNodes) step.Step {
 func (r *Updater) CheckDrains(ctx context.Context, p plan.Plan) []error {
 	a, _ := plan.Find[plan.UpdateWorkers](p)
 	check := func(ctx context.Context, u *drift.Update) (err error) {
-		if n := u.OwnNode(r.state.Objects.Nodes); n != nil && n.Ready {
-			_, err = controlplane.DrainNode("", r.cp, n.Name, r.drain).Detail(ctx)
+		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && n.Ready {
+			_, err = rollout.DrainNode("", r.cp, n.Name, r.drain).Detail(ctx)
 		}
 		return err
 	}

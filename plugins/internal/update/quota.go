@@ -9,14 +9,15 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // RaiseQuota carries out plan.RaiseQuota.
 func (r *Updater) RaiseQuota(a plan.RaiseQuota) step.Step {
 	writes, lines := r.withNewQuota(a)
 	return step.Step{Detail: fixed(lines), Run: func(ctx context.Context) error {
-		for i, m := range r.controllers(a.Hosts) {
-			if err := r.cp.RestartMember(m, writes[i]).Run(ctx, r.cp.Report); err != nil {
+		for i, m := range r.cp.FindAll(a.Hosts) {
+			if err := rollout.RestartMember(r.cp, m, writes[i]).Run(ctx, r.cp.Report); err != nil {
 				return err
 			}
 			r.cp.Report.Host(m.Name()).Done("has the new quota")
@@ -42,11 +43,11 @@ func (r *Updater) DisarmAlarm() step.Step {
 	cp := r.cp
 	return step.Step{Run: func(ctx context.Context) error {
 		return cp.Await(ctx, "etcd has no alarm", func(ctx context.Context) error {
-			s, clients, _ := cp.Ask(ctx, cp.Controllers()) // CanDisarm reports the members that it needs
-			if err := etcd.CanDisarm(s); err != nil || !s.Full() {
+			s := cp.Poll(ctx)
+			if err := etcd.CanDisarm(s.State); err != nil || !s.Full() {
 				return err
 			}
-			leader := clients[s.Leader()]
+			leader := s.Clients[s.Leader()]
 			if leader == nil {
 				return errors.New("etcd has no leader")
 			}

@@ -20,7 +20,7 @@ import (
 // CheckRelease chooses where the hosts get their new k0s binary, and returns the reasons why they can't.
 func (r *Updater) CheckRelease(p plan.Plan) (problems []error) {
 	a, _ := plan.Find[plan.StageK0s](p)
-	r.release, problems = machine.UpgradeTo(http.DefaultClient, machines(r.updates(a.Hosts)), machines(r.voters()),
+	r.release, problems = machine.UpgradeTo(http.DefaultClient, machines(r.updates(a.Hosts)), r.cp.Donors(),
 		r.cp.File.Cluster.K0s)
 	return problems
 }
@@ -65,7 +65,7 @@ func (r *Updater) stage(ctx context.Context, hosts []*drift.Update) error {
 		return err
 	}
 	staged := machine.Filter(hosts, func(u *drift.Update) bool { return u.Works() })
-	err = errors.Join(plan.CheckSkew(r.state, versions[0]), machine.Each(ctx, staged, cp.Parallel, checkSystem))
+	err = errors.Join(plan.CheckSkew(r.cp.State, versions[0]), machine.Each(ctx, staged, cp.Parallel, checkSystem))
 	if err != nil {
 		return cli.Refuse("%w", err)
 	}

@@ -16,44 +16,41 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/operation"
 )
 
-// Updater has the result of the latest comparison, for the plan that's made from it.
+// Updater has the checks and steps of one stage.
 type Updater struct {
-	Drift *drift.Drift // set by Compare
-
-	op      *operation.Operation
-	cp      *controlplane.ControlPlane
-	state   *health.Snapshot
+	cp      *controlplane.Scope
+	lb      *loadbalancer.LoadBalancer
+	drift   *drift.Drift
 	drain   node.Options
 	release *machine.Release // set by CheckRelease
 }
 
-// New returns an updater for the hosts of an operation.
-func New(op *operation.Operation, drain node.Options) *Updater {
-	return &Updater{op: op, cp: op.ControlPlane, drain: drain}
+// New returns an updater for the hosts of a stage, which was planned from the result of Compare.
+func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, drain node.Options) *Updater {
+	return &Updater{cp: cp, lb: lb, drift: d, drain: drain}
 }
 
 // Compare compares all reachable hosts with the cluster file, and adds the result to the state. It changes nothing on
 // the hosts.
-func (r *Updater) Compare(ctx context.Context, s *health.Snapshot) {
-	op, cp := r.op, r.cp
-	d := drift.CompareHosts(ctx, cp, op.Workers, cp.Parallel)
+func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
+	s, d := cp.State, drift.CompareHosts(ctx, cp)
 	d.CompareNodes(s.Objects.Nodes)
-	s.Admins, s.Drift = op.Admins(), health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config)}
+	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config)}
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
 		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
 		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)
 		s.Drift.Differs, s.Drift.WorkerConfig = len(d.Dynamic.Changes) > 0, hasWorkerConfig(d.Dynamic.Fields)
 		s.Drift.Immutable = machine.CauseOf(checkFields(d.Dynamic.Fields))
 	}
-	r.Drift, r.state = d, s
-	facts := r.facts()
+	facts := factsOf(cp, d)
 	var k0sLeader *controlplane.Controller
-	if len(health.LeaderChange(s)) > 0 && cp.Seed != nil && cp.Seed.Seen.Serving() {
-		k0sLeader = cp.K0sLeader(ctx)
+	if len(health.LeaderChange(s)) > 0 && cp.Seed != nil && cp.Observed(cp.Seed).Serving() {
+		k0sLeader = findK0sLeader(ctx, cp)
 	}
 	for i := range s.Controllers {
 		c := &s.Controllers[i]
@@ -66,15 +63,31 @@ func (r *Updater) Compare(ctx context.Context, s *health.Snapshot) {
 	for i, w := range s.Workers {
 		s.Workers[i].Drift = facts[w.ID]
 	}
+	return d
 }
 
-// facts returns the result of the comparison by health.Host.ID.
-func (r *Updater) facts() map[string]health.Drift {
-	all := map[string]health.Drift{}
-	for _, u := range r.Drift.Failed {
-		all[idOf(u)] = health.Drift{Unknown: machine.CauseOf(u.Unknown)}
+// findK0sLeader returns the controller that applies manifests and charts now, or nil if that's unknown.
+func findK0sLeader(ctx context.Context, cp *controlplane.Scope) *controlplane.Controller {
+	k, err := cp.API(ctx)
+	if err != nil {
+		return nil
 	}
-	for _, u := range r.Drift.Hosts() {
+	id, _ := k.K0sLeader(ctx)
+	for _, m := range cp.Controllers() {
+		if id != "" && m.Running() && m.Status().Vars.InvocationID == id {
+			return m
+		}
+	}
+	return nil
+}
+
+// factsOf returns the result of the comparison by health.Host.ID.
+func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Drift {
+	all := map[string]health.Drift{}
+	for _, u := range compared.Failed {
+		all[u.ID()] = health.Drift{Unknown: machine.CauseOf(u.Unknown)}
+	}
+	for _, u := range compared.Hosts() {
 		d := health.Drift{
 			Differs: len(u.Changes) > 0, Immutable: machine.CauseOf(u.At(checkImmutable(u))),
 			Running: len(u.Service.Args) > 0, Bundles: len(bundlesOf(u)) > 0,
@@ -82,17 +95,17 @@ func (r *Updater) facts() map[string]health.Drift {
 			Interrupted: u.Service.Interrupted, PreviousVersion: u.Service.PreviousVersion,
 		}
 		if u.Controller != nil {
-			repair := u.ForRepair(r.cp.KeptFlags())
+			repair := u.ForRepair(k0sconfig.KeptFlags(cp))
 			d.WorkerConfig, d.Charts, d.Dynamic = hasWorkerConfig(u.Fields), k0s.Charts(u.Config), u.UsesObject()
 			d.InstallsCharts = (&k0s.Status{Args: u.Install.Flags}).InstallsCharts()
 			d.Repairable, d.RepairDynamic = len(repair.Changes) > 0, repair.UsesObject()
 		}
-		all[idOf(u)] = d
+		all[u.ID()] = d
 	}
-	for _, n := range r.Drift.Nodes {
-		d := all[idOf(n.Host)]
+	for _, n := range compared.Nodes {
+		d := all[n.Host.ID()]
 		d.NodeDiffers, d.Evicts = true, n.Evicts()
-		all[idOf(n.Host)] = d
+		all[n.Host.ID()] = d
 	}
 	return all
 }
@@ -106,16 +119,12 @@ func hasWorkerConfig(fields []config.Change) bool {
 	})
 }
 
-func idOf(u *drift.Update) string { return u.Entry.Conn.ID() }
-
-func isAmong(u *drift.Update, hosts []plan.Host) bool { return plan.Host{ID: idOf(u)}.In(hosts) }
-
 // updates returns what has to change on the hosts of an action, in the same order.
 func (r *Updater) updates(hosts []plan.Host) []*drift.Update {
-	all := r.Drift.Hosts()
+	all := r.drift.Hosts()
 	var found []*drift.Update
 	for _, h := range hosts {
-		if i := slices.IndexFunc(all, func(u *drift.Update) bool { return idOf(u) == h.ID }); i >= 0 {
+		if i := slices.IndexFunc(all, func(u *drift.Update) bool { return u.ID() == h.ID }); i >= 0 {
 			found = append(found, all[i])
 		}
 	}
@@ -124,21 +133,14 @@ func (r *Updater) updates(hosts []plan.Host) []*drift.Update {
 
 // voters returns what has to change on each controller in the stage's scope, which may be nothing.
 func (r *Updater) voters() []*drift.Update {
-	return machine.Filter(r.Drift.Controllers, (*drift.Update).Works)
-}
-
-// controllers returns the connections to the hosts of an action, in the same order.
-func (r *Updater) controllers(hosts []plan.Host) []*controlplane.Controller {
-	found := make([]*controlplane.Controller, len(hosts))
-	for i, h := range hosts {
-		found[i] = r.cp.Find(h.ID)
-	}
-	return found
+	return machine.Filter(r.drift.Controllers, func(u *drift.Update) bool {
+		return slices.Contains(r.cp.Controllers(), u.Controller)
+	})
 }
 
 // withSettings returns a rollout.Change.Write that copies fields from the cluster file to k0s.yaml, and a line for each
 // field that differs. If none differs, both are empty.
-func withSettings(cp *controlplane.ControlPlane, m *controlplane.Controller, paths ...string) (step.Step, []string) {
+func withSettings(cp *controlplane.Scope, m *controlplane.Controller, paths ...string) (step.Step, []string) {
 	if m.Config == nil { // RestartFailed replaces an invalid file as a whole
 		return step.Step{}, nil
 	}
@@ -155,7 +157,7 @@ func withSettings(cp *controlplane.ControlPlane, m *controlplane.Controller, pat
 
 // eachWithSettings calls withSettings for controllers that are about to restart.
 func (r *Updater) eachWithSettings(hosts []plan.Host, paths ...string) (writes []step.Step, lines []string) {
-	for _, m := range r.controllers(hosts) {
+	for _, m := range r.cp.FindAll(hosts) {
 		write, changed := withSettings(r.cp, m, paths...)
 		writes, lines = append(writes, write), append(append(lines, changed...), m.Name()+": restart k0s")
 	}

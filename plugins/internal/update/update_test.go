@@ -84,7 +84,7 @@ func TestInBatches(t *testing.T) {
 				time.Sleep(time.Second)
 				switch u.Name() {
 				case c.skipped:
-					u.Part = machine.Failed
+					u.Problem = machinetest.ErrBroken
 				case c.broken:
 					return machinetest.ErrBroken
 				}

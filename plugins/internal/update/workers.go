@@ -6,7 +6,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
@@ -31,7 +30,7 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 				return err
 			}
 			return inBatches(ctx, r.updates(a.Hosts), a.BatchSize, func(ctx context.Context, u *drift.Update) error {
-				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), isAmong(u, a.Drain))
+				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), u.In(a.Drain))
 			})
 		},
 	}
@@ -41,14 +40,14 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 // on one worker, each batch only has one. If update continues without a worker, the others continue.
 func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
 	update func(context.Context, *drift.Update) error) error {
-	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Part != machine.Failed })
+	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Problem == nil })
 	for size := 1; len(rest) > 0; {
 		batch := rest[:min(size, len(rest))]
 		rest = rest[len(batch):]
 		if err := host.Each(ctx, batch, 0, update); err != nil {
 			return withRest(err, rest)
 		}
-		if batch[0].Part != machine.Failed {
+		if batch[0].Problem == nil {
 			size = batchSize
 		}
 	}
@@ -63,7 +62,7 @@ func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool) erro
 		Change: rollout.Change{Apply: step.Step{Title: "restarting k0s", Run: a.RestartK0s}},
 	}
 	if a.node.Name != "" {
-		restart.Host.Drain = controlplane.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain)
+		restart.Host.Drain = rollout.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain)
 	}
 	err := a.run(ctx, restart)
 	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the previous settings don't work either

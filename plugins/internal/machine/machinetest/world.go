@@ -70,7 +70,8 @@ func New(t *testing.T, file string) *World {
 	}
 	out := &bytes.Buffer{}
 	w := &World{t: t, File: parsed, Hosts: map[string]*Conn{}, Output: out, Settings: &machine.Settings{
-		Parallel: 10, Timeout: 50 * time.Millisecond, Report: report.New(out, report.Options{Mode: report.ModePlain}),
+		Parallel: 10, Timeout: 50 * time.Millisecond, RequestTimeout: 5 * time.Second,
+		Report: report.New(out, report.Options{Mode: report.ModePlain}),
 	}}
 	add := func(prefix string, i int, conn config.Connection, address string) {
 		w.Hosts[address] = NewConn(t, conn, fmt.Sprintf("%s%d", prefix, i+1), address)

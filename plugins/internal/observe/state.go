@@ -1,0 +1,132 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// This file makes the state from which commands plan.
+
+// settleInterval is the time between two observations. Each one keeps the hosts busy for a moment.
+const settleInterval = time.Second
+
+// settle observes the inspected control plane until nothing is about to change by itself, such as a k0s that's still
+// starting. Then it completes the state.
+func (o *Observer) settle(ctx context.Context) error {
+	if err := cmp.Or(ctx.Err(), cli.Preflight(o.Controllers.Identity().CheckOneCluster())); err != nil {
+		return err
+	}
+	o.observeControlPlane(ctx)
+	if o.awaitSettled(ctx); ctx.Err() != nil {
+		return ctx.Err()
+	}
+	o.addStatuses()
+	cp := o.Scope()
+	if k0sconfig.Disables(cp, controlplane.Konnectivity) {
+		o.Balancers.Config.Ports.Konnectivity = 0
+	}
+	o.Balancers.Locate(ctx, cp)
+	o.Balancers.FindDown(ctx)
+	o.complete(ctx)
+	return o.Options.CheckKubeconfig(ctx, o.state)
+}
+
+func (o *Observer) awaitSettled(ctx context.Context) {
+	deadline := time.Now().Add(o.Settings.Timeout)
+	began := map[string]time.Time{} // of each wait
+	for {
+		what, limit := health.Unsettled(o.state, o.Options.NotAwaited)
+		if slices.Contains(o.expired, what) {
+			return
+		}
+		if _, announced := began[what]; limit > 0 && !announced {
+			o.Settings.Report.Info("waiting until " + what)
+			began[what] = time.Now()
+		}
+		if time.Since(began[what]) >= limit || !time.Now().Before(deadline) {
+			o.expired = append(o.expired, what)
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(min(settleInterval, o.Settings.Timeout)):
+			o.Controllers.reinspect(ctx)
+			o.observeControlPlane(ctx)
+		}
+	}
+}
+
+// ResetWaits makes Observe wait again for what it has given up on. Call it after hosts have changed.
+func (o *Observer) ResetWaits() { o.expired = nil }
+
+// observeControlPlane begins a new state. It leaves out the workers and the load balancer, which take longer.
+func (o *Observer) observeControlPlane(ctx context.Context) {
+	for _, m := range machine.Filter(o.Controllers.all, isReachable) {
+		m.PrefetchStatus()
+	}
+	objects := health.UnknownObjects()
+	o.state = o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })
+	o.state.Selection, o.state.Objects = o.Options.Selection(), objects
+}
+
+// eachController calls a function for each controller in the state.
+func (o *Observer) eachController(f func(*health.Controller, *controller)) {
+	for i, c := range o.state.Controllers {
+		all := o.Controllers.all
+		f(&o.state.Controllers[i], all[slices.IndexFunc(all, func(m *controller) bool { return m.ID() == c.ID })])
+	}
+}
+
+// addStatuses waits for `k0s status`. The choice of the seed depends on it.
+func (o *Observer) addStatuses() {
+	o.eachController(func(c *health.Controller, m *controller) {
+		if isReachable(m) && m.Running() {
+			c.Running, c.RunningVersion = true, m.Status().Version
+		}
+	})
+}
+
+// complete adds the workers, the load balancer, and the facts about controllers that only plans need.
+func (o *Observer) complete(ctx context.Context) {
+	s, cp := o.state, o.Scope()
+	lb, stalePeers := o.LoadBalancer(cp), k0sconfig.WithOldPeers(cp)
+	s.Address = o.Options.Address(lb.Config)
+	s.Endpoint = &health.Endpoint{
+		URL: lb.Config.APIServer(), Balancers: lb.Health(ctx), RestartEffect: lb.RestartEffect(),
+		Unicast: lb.Config.CPLB && k0sconfig.Shared(cp).Unicast(),
+	}
+	for _, m := range o.workers {
+		s.Workers = append(s.Workers, m.ObservedWorker(s.Objects.Nodes, lb.Config))
+	}
+	o.eachController(func(c *health.Controller, m *controller) {
+		m.addNames(c)
+		if isReachable(m) {
+			c.Bypasses, c.StalePeers = k0sconfig.Bypasses(cp, m.Controller), slices.Contains(stalePeers, m.Controller)
+		}
+		if !m.Restarted.IsZero() {
+			c.Restarted = m.Restarted.Add(-m.Facts.ClockOffset)
+		}
+	})
+}
+
+// addNames adds the other names and the address by which users can refer to the controller.
+func (m *controller) addNames(c *health.Controller) {
+	address, _ := netip.ParseAddr(m.Entry.Address()) // a name becomes an invalid address
+	c.FileAddress, c.Aliases = address.Unmap(), []string{m.Entry.NodeName(), m.Entry.Conn.String()}
+	if m.Inspected {
+		service := config.HostEntry{InstallFlags: m.Facts.K0sArgs}
+		c.NodeOverride, c.Aliases = service.NodeName(), append(c.Aliases, m.Facts.Hostname, m.KubeletName())
+	}
+}

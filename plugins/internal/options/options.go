@@ -1,0 +1,256 @@
+// Package options has the flags that commands share, and reads the cluster file that they select.
+package options
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/report"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// Options are the flags and streams of all commands that change a control plane.
+type Options struct {
+	genericiooptions.IOStreams
+	SSHFlags
+
+	File          string
+	LoadBalancers []string // [USER@]HOST[:PORT]
+	Kubeconfig    string   // empty for kubectl's default
+	EditFile      bool     // write added and removed hosts to the cluster file
+	Yes           bool
+	DryRun        string // "none" or "client"
+	Progress      report.Mode
+	Verbose       bool          // show the commands that run on the hosts
+	Parallel      int           // number of hosts to work on at the same time
+	Timeout       time.Duration // for each condition that the command waits for
+
+	// RequestTimeout is how long a host, an etcd member or an API server may take to respond.
+	RequestTimeout time.Duration
+
+	// ConnectTimeout limits the time to connect to each host. If it's 0, that may take as long as two responses.
+	ConnectTimeout time.Duration
+
+	// ControllersOnly is set for commands that don't need a load balancer. They ignore the one in the cluster file,
+	// and only pass --lb on to the commands that they suggest.
+	ControllersOnly bool
+
+	// NotAwaited reports whether the command can start although a controller isn't ready yet.
+	NotAwaited func(health.Controller) bool
+
+	// DataDir is k0s's data directory on hosts that aren't in a cluster file, unless k0s's service names it.
+	DataDir string
+
+	// Kubeconfigs are files that may have the cluster's admin certificate, in addition to the default ones.
+	Kubeconfigs []string
+
+	// KubeFlags select a context, which may record the cluster file. KubeFlags is nil if the command requires -f.
+	KubeFlags *KubeFlags
+
+	Cluster *config.File // set by Complete or Discover
+	// ignored is the load balancer that Complete leaves out for ControllersOnly. Its address is empty if the file has
+	// none.
+	ignored *config.LoadBalancer
+
+	began       time.Time
+	flags       *pflag.FlagSet     // set by AddClusterFlags
+	userAPI     *kube.Cluster      // see UserAPI
+	recordedFor *kubeconfigCluster // the cluster of the context that records File; nil if File is from -f
+	warned      []string           // the cluster file's warnings that the user has seen
+	fileInfo    fs.FileInfo        // of the cluster file when Complete read it
+}
+
+// NewOptions returns the defaults.
+func NewOptions(streams genericiooptions.IOStreams) Options {
+	return Options{
+		IOStreams: streams, DryRun: "none", Progress: report.ModeAuto, Parallel: 10, Timeout: 5 * time.Minute,
+		RequestTimeout: 5 * time.Second, EditFile: true, DataDir: config.DefaultDataDir,
+		NotAwaited: func(health.Controller) bool { return false },
+		flags:      new(pflag.FlagSet), began: time.Now(),
+	}
+}
+
+// UserAPI returns the API of the cluster in the user's kubeconfig, after SelectFile or Discover. It's nil if only the
+// cluster file selects the cluster.
+func (o *Options) UserAPI() *kube.Cluster { return o.userAPI }
+
+// AddClusterFlags adds the flags that all commands have. They select the hosts, and say how to reach them.
+func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
+	o.flags = flags
+	flags.StringVarP(&o.File, "filename", "f", o.File, "cluster file")
+	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "your kubeconfig, if it isn't $KUBECONFIG or ~/.kube/config")
+	flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
+		"HAProxy host that isn't in the cluster file, as [USER@]HOST[:PORT]; can be repeated")
+	o.addSSHFlags(flags)
+	flags.DurationVar(&o.RequestTimeout, "request-timeout", o.RequestTimeout, "how long a host may take to respond")
+	flags.BoolVarP(&o.Verbose, cli.VerboseFlag, "v", false, "also show skipped steps, commands on hosts, and logs")
+}
+
+// AddFlags adds the flags of all commands that run a list of steps.
+func (o *Options) AddFlags(flags *pflag.FlagSet) {
+	o.AddClusterFlags(flags)
+	o.AddChangeFlags(flags)
+	o.AddTimeout(flags)
+	flags.Var(&o.Progress, "progress", "progress output: auto, tty, plain or json")
+	flags.IntVar(&o.Parallel, "parallel", o.Parallel, "number of hosts to work on at the same time")
+}
+
+// AddChangeFlags adds --yes, and --dry-run, which without a value means "client".
+func (o *Options) AddChangeFlags(flags *pflag.FlagSet) {
+	flags.BoolVarP(&o.Yes, "yes", "y", false, "skip confirmation prompts, except for unknown host keys")
+	flags.StringVar(&o.DryRun, "dry-run", o.DryRun, "only show the steps")
+	flags.Lookup("dry-run").NoOptDefVal = "client"
+}
+
+// AddTimeout adds --timeout.
+func (o *Options) AddTimeout(flags *pflag.FlagSet) {
+	flags.DurationVar(&o.Timeout, "timeout", o.Timeout, "how long each start, drain, backup or other task may take")
+}
+
+// AddEditFile adds --edit-file, for commands that add or remove hosts.
+func (o *Options) AddEditFile(flags *pflag.FlagSet) {
+	flags.BoolVar(&o.EditFile, "edit-file", o.EditFile, "update the hosts in the cluster file")
+}
+
+// AddKubeFlags adds the flags of commands that can do without -f, because the kubeconfig selects the cluster.
+func (o *Options) AddKubeFlags(flags *pflag.FlagSet) {
+	o.KubeFlags = newKubeFlags(&o.Kubeconfig)
+	o.KubeFlags.addFlags(flags)
+}
+
+// AddDataDir adds --data-dir, for commands that inspect hosts that aren't in a cluster file.
+func (o *Options) AddDataDir(flags *pflag.FlagSet) {
+	flags.StringVar(&o.DataDir, "data-dir", o.DataDir, "k0s's data directory, if neither the cluster file nor k0s's "+
+		"service names it")
+}
+
+// Selection returns how the user has selected the cluster, for suggested commands.
+func (o *Options) Selection() health.Selection {
+	names := []string{"ssh-config", "ssh-key", "ssh-port", "ssh-user"}
+	if o.KubeFlags != nil { // otherwise, the kubeconfig's current context may be another cluster
+		names = append([]string{"kubeconfig", "context", "cluster", "user", "data-dir"}, names...)
+	}
+	s := health.Selection{File: o.File, Balancers: o.LoadBalancers}
+	for _, name := range names {
+		if o.flags.Changed(name) {
+			s.Flags = append(s.Flags, "--"+name, o.flags.Lookup(name).Value.String())
+		}
+	}
+	return s
+}
+
+// WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha-join".
+func (o *Options) WithClusterFlags(command string) string { return o.Selection().Suggest(command) }
+
+// Complete reads the cluster file.
+func (o *Options) Complete() error {
+	o.fileInfo, _ = os.Stat(o.File) // reading the file reports the error
+	switch {
+	case o.File == "":
+		return &cli.UsageError{Err: errors.New("no cluster file specified: use -f FILE")}
+	case o.ControllersOnly:
+		return o.useControllers(config.LoadHosts(o.File))
+	}
+	return o.use(config.Load(o.File, o.targets(o.LoadBalancers)...))
+}
+
+// CheckFileUnchanged returns an error if the cluster file was written after Complete. The goal comes from
+// the file, so a plan for the previous content could add a host again that another command has just removed.
+func (o *Options) CheckFileUnchanged() error {
+	before := o.fileInfo
+	if before == nil || !before.Mode().IsRegular() { // a pipe can't be read again
+		return nil
+	}
+	if now, err := os.Stat(o.File); err != nil || !now.ModTime().Equal(before.ModTime()) || now.Size() != before.Size() {
+		err := fmt.Errorf("%s has changed since this command read it: run the same command again", o.File)
+		return &cli.UncheckedError{Err: err}
+	}
+	return nil
+}
+
+// use stores a cluster file in o.Cluster, unless reading it has failed.
+func (o *Options) use(file *config.File, err error) error {
+	if err != nil {
+		return err
+	}
+	o.addKey(file)
+	o.Cluster = file
+	return nil
+}
+
+// useControllers is like use, but leaves out the workers and the load balancer.
+func (o *Options) useControllers(file *config.File, err error) error {
+	if err := o.use(file, err); err != nil {
+		return err
+	}
+	o.ignored = cmp.Or(o.Cluster.LoadBalancer, new(config.LoadBalancer))
+	if o.ignored.Address == "" {
+		o.ignored.Address = o.Cluster.Cluster.K0s.Config.ExternalAddress()
+	}
+	o.Cluster.LoadBalancer = new(config.LoadBalancer)
+	o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Controllers()
+	return nil
+}
+
+// NewSettings returns the settings for the steps.
+func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
+	return &machine.Settings{
+		Parallel: o.Parallel, Timeout: o.Timeout, RequestTimeout: o.RequestTimeout, Report: reporter,
+		Selection: o.Selection(),
+	}
+}
+
+// Address returns where the cluster file says that clients reach the control plane. The argument is its load balancer,
+// with what the command has found out about it.
+func (o *Options) Address(lb *config.LoadBalancer) health.Address {
+	lb = cmp.Or(o.ignored, lb)
+	a := health.Address{Host: lb.Address, Internal: lb.Internal(), BalancerName: lb.Name}
+	if lb.CPLB {
+		a.Virtual = o.Cluster.Cluster.K0s.Config.VirtualAddress()
+	}
+	for _, h := range lb.Hosts {
+		a.Balancers = append(a.Balancers, h.Address())
+	}
+	return a
+}
+
+// LocalFile returns a name for a file about the cluster, such as "etcd-prod-20260701T120000Z.db".
+func (o *Options) LocalFile(prefix, suffix string, now time.Time) string {
+	name := strings.ReplaceAll(o.Cluster.Cluster.Name, "/", "-")
+	return fmt.Sprintf("%s-%s-%s%s", prefix, name, now.UTC().Format("20060102T150405Z"), suffix)
+}
+
+// Validate checks the flags.
+func (o *Options) Validate() error {
+	errs := []error{o.validateSSHFlags()}
+	for _, lb := range o.LoadBalancers {
+		if err := config.CheckLoadBalancer(lb); err != nil {
+			errs = append(errs, fmt.Errorf("--lb: %w", err))
+		}
+	}
+	if o.DryRun != "none" && o.DryRun != "client" {
+		errs = append(errs, fmt.Errorf("--dry-run=%s: must be none or client", o.DryRun))
+	}
+	if o.Parallel < 1 {
+		errs = append(errs, fmt.Errorf("--parallel=%d: must be at least 1", o.Parallel))
+	}
+	if o.Timeout <= 0 {
+		errs = append(errs, fmt.Errorf("--timeout=%s: must be greater than 0", o.Timeout))
+	}
+	if o.RequestTimeout <= 0 {
+		errs = append(errs, fmt.Errorf("--request-timeout=%s: must be greater than 0", o.RequestTimeout))
+	}
+	return errors.Join(errs...)
+}

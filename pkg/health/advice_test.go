@@ -76,6 +76,10 @@ func adviceCases() []adviceCase {
 		{situation{"a controller lacks a unicast peer", AddressDuplicate, func(s healthy) {
 			s.Endpoint.VirtualAddress = &VirtualAddress{By: K0sKeepalived, Holders: []string{"cp1", "cp2"}}
 		}}, manual, "ha-init"},
+		{situation{"a reinstalled worker's join was interrupted", JoinUnfinished, func(s healthy) {
+			s.addWorker(kube.Node{}, Host{Service: "active"})
+			s.Workers[0].Server = ""
+		}}, "ha-join", ""},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "ha-join", ""},

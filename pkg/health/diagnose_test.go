@@ -165,7 +165,7 @@ func (s healthy) addSyncer(result string, renewed time.Duration, servers ...kube
 func (s healthy) addWorker(node kube.Node, host Host) {
 	node.Name, host.Name, host.Node = "w1", "w1", "w1"
 	host.ClockOffset = s.Controllers[0].ClockOffset
-	s.Objects.Nodes, s.Workers = append(s.Objects.Nodes, node), append(s.Workers, Worker{Host: host})
+	s.Objects.Nodes, s.Workers = append(s.Objects.Nodes, node), append(s.Workers, Worker{Host: host, Server: s.Endpoint.URL})
 }
 
 // forwarding replaces HAProxy with a load balancer that doesn't forward a port to the controllers with these indexes.

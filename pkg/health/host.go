@@ -51,7 +51,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 			fix(d.command("To add it", "ha-init")), !d.isNew()
 	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
-	case !w.Joined() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
+	case !w.Joined() && (d.lacksNode(h) || d.nodeIsDown(h.Node)) && d.kubeletsCanReport() && !d.busy():
 		return finding(JoinUnfinished, Problem, h.Name, "the worker %s hasn't finished joining", h.Name).
 			fix(d.command("To finish that", "ha-join", h.Target)), true
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():

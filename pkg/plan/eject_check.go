@@ -131,8 +131,8 @@ func (e *ejection) chooseRemaining() {
 		isMember := slices.ContainsFunc(members, c.Runs)
 		isDown := slices.ContainsFunc(r.MayBeDown, c.Runs)
 		switch {
-		case c.SSH == nil && c.ID != r.Replacement && (!isMember || isDown || s.ControllerOutOfService(c)),
-			r.Replacement != "" && c.ID != r.Replacement && !isMember && c.Address.IsValid(): // as in a join
+		case c.ID != r.Replacement && !isMember && c.Address.IsValid(), // without an address, it could be any member
+			c.SSH == nil && (isDown || s.ControllerOutOfService(c)):
 			e.Scope.Ignored = append(e.Scope.Ignored, HostOf(c.Host))
 		case c.SSH == nil:
 			e.remaining = append(e.remaining, c)

@@ -106,7 +106,7 @@ func ejectCases() map[string]ejectCase {
 		"two are dead":                       {5, "cp3", none, off(3, 5), want{"refuse", "cp5", "--allow-unhealthy"}},
 		"two are dead, with the flag":        {5, "cp3", unhealthy, off(3, 5), want{"tolerated(cp5)", "remove-member", "affects(cp5"}},
 		"the flag isn't for healthy members": {5, "cp2", unhealthy, off(5), want{"refuse", "cp5"}},
-		"a new host is unreachable":          {3, "cp3", none, off(4), want{"refuse: cp4"}},
+		"a new host is unreachable":          {3, "cp3", none, off(4), want{"ignored(cp4)", "remove-member"}},
 		"dead": {3, "cp3", none, off(3), want{
 			check(TargetIsDown), "remove-member", "close-connections", "remove-from-file", "delete-objects",
 			"!drain-node", "!stop-controller", "!reset(",

@@ -322,3 +322,18 @@ func TestQuestionAndSummary(t *testing.T) {
 	}
 	golden.Compare(t, "removal", all.String())
 }
+
+// The command leaves cp2 alone, but the quorum needs its member.
+func TestAFailedControllerIsRemovedWhileAnotherIsOutOfService(t *testing.T) {
+	w := newWorld(t, func(w *world) {
+		w.Silent[0xc3] = true
+		if err := w.api.MarkEtcdMember(t.Context(), "cp2", health.MaintenanceMark); err != nil {
+			t.Fatal(err)
+		}
+	})
+	r := w.start("cp3")
+	r.mustExecute("remove-member")
+	if servers, _ := r.executor.Scope().MemberServers(); len(servers) != 1 || servers[0].Name != "cp1" {
+		t.Errorf("only cp1 should receive traffic, but got %v", servers)
+	}
+}

@@ -127,8 +127,7 @@ func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
 		return
 	}
 	last := d.executor.RemovalOutcome().Last
-	voters, _ := cp.MemberServers()
-	fmt.Fprintln(out, execute.Outcome(cp, len(voters), last.MayBeDown...))
+	fmt.Fprintln(out, execute.Outcome(cp, cp.Voters(), last.MayBeDown...))
 	if command := d.redirectKubeconfig(); command != "" {
 		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", t.Name, command)
 	}

@@ -82,12 +82,7 @@ func (r *run) ejectGoal(args []string) plan.Goal {
 			return nil
 		}
 	}
-	r.confirm = func(plan.Plan) error {
-		if h := r.find(goal.Target.HostID); h != nil && h.owner == r.cluster {
-			h.outOfService = false // the user has named the host
-		}
-		return nil
-	}
+	r.named = r.find(goal.Target.HostID)
 	return goal
 }
 
@@ -275,9 +270,11 @@ func (r *run) removeServers(addresses []netip.Addr, enabled func(*host) bool) er
 	})
 }
 
-// poll asks the members on all controllers that the run has inspected.
+// poll is like Scope.Poll.
 func (r *run) poll() etcd.State {
-	return viewsOf(filter(r.reachable(r.seen.connected), func(h *host) bool { return h.ca == r.seed.ca }))
+	return viewsOf(filter(r.reachable(r.seen.connected), func(h *host) bool {
+		return h.ca == r.seed.ca && (r.isVoter(h) || !plan.Host{ID: h.name}.In(r.stage.Scope.Ignored))
+	}))
 }
 
 // checkNow applies the rules to what etcd says now, unless the member is already removed.

@@ -20,7 +20,7 @@ func maintenanceArea() area {
 	return area{
 		commands: map[string]func(*run, []string) plan.Goal{
 			"ha-update --start-maintenance": func(r *run, args []string) plan.Goal {
-				r.complete = r.observeServers
+				r.complete, r.named = r.observeServers, r.find(args[1])
 				return plan.StartMaintenance{Host: args[1]}
 			},
 			"ha-update --end-maintenance": (*run).endMaintenanceGoal,
@@ -42,11 +42,7 @@ func maintenanceArea() area {
 }
 
 func (r *run) endMaintenanceGoal(args []string) plan.Goal {
-	r.complete = r.observeServers
-	r.confirm = func(plan.Plan) error {
-		r.find(args[1]).outOfService = false // the user has named the host
-		return nil
-	}
+	r.complete, r.named = r.observeServers, r.find(args[1])
 	return plan.EndMaintenance{Host: args[1]}
 }
 
@@ -93,7 +89,6 @@ func (r *run) executeMaintenance(action plan.Action) error {
 
 func (r *run) startMaintenance(a plan.TakeOut) error {
 	h := r.find(a.Server.ID)
-	h.outOfService = false // the user has named the host
 	if err := r.takeOut(a.Server, health.MaintenanceMark); err != nil || h.role == balancer {
 		return err
 	}

@@ -3,6 +3,8 @@ package simulator
 import (
 	"errors"
 	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
 
 // This file is like the packages loadbalancer and syncerinstall.
@@ -45,7 +47,8 @@ func (r *run) servers(enabled func(*host) bool) (servers []server, complete bool
 		servers = append(servers, server{h.address, enabled(h)})
 	}
 	for _, address := range r.otherVoters(r.controllers) {
-		servers = append(servers, server{address, true})
+		m, _ := etcd.ByAddress(r.members, address)
+		servers = append(servers, server{address, !r.state.MemberOutOfService(m)})
 	}
 	return servers, r.members != nil || !r.existed()
 }

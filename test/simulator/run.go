@@ -48,6 +48,7 @@ type run struct {
 	file       file // as it was when the command began
 	fileText   string
 	added      []*host // that the command line adds to the file
+	named      *host   // that the command may change, even if it's out of service
 	backup     *backup
 	confirm    func(plan.Plan) error  // returns why the user declines
 	complete   func(*health.Snapshot) // adds the facts that only this command observes; optional
@@ -144,6 +145,9 @@ func (s *scenario) runOnce(c *cluster, line []string, calm bool) (*run, error) {
 	r.pause(questionOdds)
 	if err := loop.Apply(context.Background(), r, goal, p); err != nil {
 		return r, err
+	}
+	if r.state.Objects.Interrupted != "" {
+		r.releaseLeftoverLease()
 	}
 	if r.predicted != nil {
 		_, _ = r.Observe(context.Background()) // only to compare the prediction
@@ -279,7 +283,9 @@ func (r *run) releaseLeftoverLease() {
 // Execute implements loop.Cluster.
 func (r *run) Execute(_ context.Context, p plan.Plan) error {
 	stage := p[0]
-	r.use(stage.Scope)
+	if r.use(stage.Scope); r.named != nil && r.named.owner == r.cluster {
+		r.named.outOfService = false
+	}
 	r.rollbacks = nil
 	predictable := r.isPredictable()
 	for _, action := range stage.Actions {

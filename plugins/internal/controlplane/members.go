@@ -22,7 +22,8 @@ import (
 // membership is etcd's member list during a stage. It begins as the planned one, and follows the stage's own changes.
 type membership struct {
 	list []etcd.Member // nil while the control plane is down
-	// others are the voters that the stage doesn't work on. HAProxy keeps sending traffic to them.
+	// others are the voters that the stage doesn't work on. They keep receiving traffic, unless they're out of
+	// service.
 	others []haproxy.BackendServer
 }
 
@@ -38,8 +39,9 @@ func (cp *Scope) setMembers(list []etcd.Member) error {
 			errs = append(errs, err)
 			continue
 		}
-		server := haproxy.BackendServer{Name: strings.ToLower(member.Name), Address: address, Active: true}
-		cp.members.others = append(cp.members.others, server)
+		cp.members.others = append(cp.members.others, haproxy.BackendServer{
+			Name: strings.ToLower(member.Name), Address: address, Active: !cp.State.MemberOutOfService(member),
+		})
 	}
 	return errors.Join(errs...)
 }

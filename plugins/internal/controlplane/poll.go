@@ -3,6 +3,7 @@ package controlplane
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -69,10 +70,16 @@ func (p Poll) ExplainSilence(hosts []*Controller) {
 	}
 }
 
-// Poll asks all of the cluster's etcd members that are reachable.
+// Poll asks all of the cluster's etcd members that are reachable. That includes the voters that the stage leaves alone,
+// because they count toward the quorum.
 func (cp *Scope) Poll(ctx context.Context) Poll {
-	id := cp.State.Identity()
-	p, _ := Ask(ctx, cp.Settings, machine.Filter(cp.Inspected(), func(m *Controller) bool { // p.Silent has the errors
+	id, asked := cp.State.Identity(), cp.Inspected()
+	for _, m := range cp.FindAll(cp.planned.Ignored) {
+		if m.Works() && cp.IsVoter(m) && !slices.Contains(asked, m) {
+			asked = append(asked, m)
+		}
+	}
+	p, _ := Ask(ctx, cp.Settings, machine.Filter(asked, func(m *Controller) bool { // p.Silent has the errors
 		ca := cp.Observed(m).CA
 		return id.HasCA(ca) || ca == "" && cp.IsVoter(m) // the stage may have joined it
 	}))

@@ -137,6 +137,7 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 	if err := loop.Apply(ctx, e, c.Goal, p); err != nil {
 		return e.explain(err)
 	}
+	e.ReleaseLeftoverLease(ctx) // the loop may have ended without a last stage
 	if !e.HasChanged() {
 		p = nil
 	}

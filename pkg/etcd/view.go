@@ -18,6 +18,10 @@ type View struct {
 // HasQuorum reports whether the member has just served a linearizable read.
 func (v View) HasQuorum() bool { return !v.Status.Learner && v.Status.Leader != 0 && v.ReadErr == nil }
 
+// IsVoter reports whether the member is a voter in its own list. etcd can't continue with the data of a learner, or of a
+// member that has learned of its removal.
+func (v View) IsVoter() bool { return !v.Status.Learner && Member{ID: v.Status.ID}.In(v.Members) }
+
 // SameHistory reports whether the indexes of two voters can be compared. A restore starts a new log, and after a
 // recovery, the removed members can continue the old one.
 func SameHistory(a, b View) bool {

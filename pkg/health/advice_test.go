@@ -127,6 +127,31 @@ func adviceCases() []adviceCase {
 			s.stop(2)
 			s.Controllers[2].Stored = &etcd.View{Status: etcd.Status{ID: 0xd4}}
 		}}, "ha-eject", ""},
+		{situation{"the survivor of an abandoned recovery has a new address", MemberRemoved, func(s healthy) {
+			view := s.Etcd.Views[s.member(2).ID]
+			view.Members = []etcd.Member{s.member(2)}
+			s.failEtcd(2)
+			s.move(2)
+			s.Controllers[2].Stored = &view
+		}}, "ha-eject", ""},
+		{situation{"a controller that's being removed was reset", DataLost, func(s healthy) {
+			s.wipe(2)
+			s.object("cp3").DrainedBy = EjectMark
+		}}, "ha-eject", ""},
+		{situation{"the only controller is marked for removal", Interrupted, func(s healthy) {
+			s.Etcd.Members, s.object("cp1").DrainedBy = []etcd.Member{s.member(0)}, EjectMark
+		}}, "ha-eject", "annotate"},
+		{situation{"only a learner is left", NoControlPlane, func(s healthy) {
+			s.wipe(0)
+			s.wipe(2)
+			s.eachView(func(v *etcd.View) { v.Status.Learner = true })
+		}}, "ha-recover", manual},
+		{situation{"the others were reset during an update", Interrupted, func(s healthy) {
+			s.wipe(1)
+			s.wipe(2)
+			s.failEtcd(0)
+			s.Controllers[0].Updating, s.Controllers[0].AwaitsPeers = true, true
+		}}, "ha-update", "ha-recover"},
 		{situation{"the quorum needs a voter that still has its token", K0sStopped, func(s healthy) {
 			s.powerOff(1)
 			s.stop(2)

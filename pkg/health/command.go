@@ -3,6 +3,7 @@ package health
 import (
 	"slices"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -61,15 +62,24 @@ func (d *diagnosis) interrupted(host, command string) Finding {
 }
 
 func (d *diagnosis) unfinishedRemoval(name string) Finding {
-	return finding(Interrupted, Problem, name, "kubectl ha-eject hasn't finished removing %s", name).
+	f := finding(Interrupted, Problem, name, "kubectl ha-eject hasn't finished removing %s", name).
 		fix(d.command("To finish it", "ha-eject", name))
+	if d.isMember(name) && etcd.Voters(d.Etcd.Members) == 1 { // a recovery has continued with this controller
+		f = f.otherwise(run("If it's the only controller now, and has to stay",
+			d.Selection.kubectl("annotate", "etcdmember", name, kube.DrainAnnotation+"-")...))
+	}
+	return f
 }
 
 func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
 	if c.Unfinished() == nil || d.busy() || d.isUnlistedMember(c) {
 		return nil
 	}
-	return new(d.interrupted(c.Name, c.Unfinished().Command).detail(logged(c)))
+	f := d.interrupted(c.Name, c.Unfinished().Command).detail(logged(c))
+	if !d.Etcd.HasQuorum() && c.AwaitsPeers {
+		f = f.otherwise(d.command("If the other members are lost for good", "ha-recover"))
+	}
+	return &f
 }
 
 // unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
@@ -102,8 +112,9 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
 	quorum := d.Etcd.HasQuorum()
 	lostData := func(c Controller) bool { return c.LostData(d.Etcd) }
+	isolated := c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged // other commands check that
 	switch {
-	case quorum && lostData(c): // nothing can finish until it's replaced
+	case quorum && lostData(c) && !isolated: // nothing can finish until it's replaced
 		return nil
 	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c)):
 		return nil

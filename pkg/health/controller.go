@@ -17,13 +17,7 @@ type cause func(Controller) *Finding
 // checkControllers finds the first cause that applies to each controller.
 func (d *diagnosis) checkControllers() {
 	if d.isNew() {
-		setUp := d.command("To set up a new one", "ha-init")
-		restore := d.command("To restore a backup", "ha-recover", "--from-backup", "BACKUP")
-		f := finding(NoControlPlane, Problem, "", "there's no control plane yet").fix(setUp).otherwise(restore)
-		if d.CA() != "" {
-			f = finding(NoControlPlane, Problem, "", "no controller has etcd data").
-				detail("If it's on another disk, mount that.").fix(restore).otherwise(setUp)
-		}
+		f := d.noControlPlane()
 		for _, c := range d.Controllers {
 			d.blame(c, f)
 		}
@@ -44,10 +38,29 @@ func (d *diagnosis) checkControllers() {
 	}
 }
 
-// isNew reports whether no controller has etcd data, or works without it.
+func (d *diagnosis) noControlPlane() Finding {
+	setUp := d.command("To set up a new one", "ha-init")
+	restore := d.command("To restore a backup", "ha-recover", "--from-backup", "BACKUP")
+	if d.CA() == "" {
+		return finding(NoControlPlane, Problem, "", "there's no control plane yet").fix(setUp).otherwise(restore)
+	}
+	f := finding(NoControlPlane, Problem, "", "no controller has etcd data")
+	var resets []Action
+	for _, c := range d.Controllers {
+		if c.EtcdData {
+			f = finding(NoControlPlane, Problem, "", "no controller has the etcd data of a voter")
+		}
+		if c.EtcdData || c.CA != "" && c.Starts() && !c.Starting() { // unless it waits to join, k0s creates a cluster
+			resets = append(resets, byHand("If you have no backup, reset %s with `%s`.", c.Name, c.Folders.ResetCommand()))
+		}
+	}
+	return f.detail("If it's on another disk, mount that.").fix(restore).otherwise(append(resets, setUp)...)
+}
+
+// isNew reports whether no controller has a voter's data, or works without it.
 func (d *diagnosis) isNew() bool {
 	return len(d.Controllers) > 0 && !slices.ContainsFunc(d.Controllers, func(c Controller) bool {
-		return c.SSH != nil || c.EtcdData || c.CA != "" && c.API == nil
+		return c.SSH != nil || d.mayHaveVotersData(c) || c.CA != "" && c.API == nil
 	})
 }
 
@@ -71,7 +84,8 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 	remove := d.replace("If it's lost for good", c)[0]
 	switch {
 	case !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost():
-		remove = byHand("It isn't an etcd member. If you no longer need it, delete its entry from %s.", d.Selection.file())
+		f = finding(HostDown, Problem, name, "there's no response from "+theHosts+", which etcd doesn't list").detail(f.Detail)
+		remove = byHand("If you no longer need it, delete its entry from %s.", d.Selection.file())
 	case !d.hasDataToRecover(): // ha-init and a restore need every controller in the file
 		remove = d.deleteEntry()
 	}
@@ -80,10 +94,12 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 
 // hasDataToRecover reports whether a reachable controller has data that ha-recover can continue with.
 func (d *diagnosis) hasDataToRecover() bool {
-	hasVotersData := func(c Controller) bool {
-		return c.EtcdData && !d.Etcd.Views[c.MemberID].Status.Learner && (c.Stored == nil || !c.Stored.Status.Learner)
-	}
-	return slices.ContainsFunc(d.Controllers, hasVotersData) && !slices.ContainsFunc(d.Controllers, needsBackup)
+	return slices.ContainsFunc(d.Controllers, d.mayHaveVotersData) && !slices.ContainsFunc(d.Controllers, needsBackup)
+}
+
+func (d *diagnosis) mayHaveVotersData(c Controller) bool {
+	view := c.View(d.Etcd)
+	return c.EtcdData && (view.Status.ID == 0 || view.IsVoter())
 }
 
 // quorumLoss returns the end of a sentence about a failed member, if etcd has no quorum.
@@ -150,7 +166,7 @@ func (d *diagnosis) moved(c Controller) *Finding {
 	previous := c.PeerAddress.String()
 	member, found := c.Member(d.Etcd.Members)
 	switch {
-	case !c.EtcdData:
+	case !c.EtcdData || c.HasOtherHistory(d.Etcd):
 		return nil
 	case found && !member.HasAddress(c.Address):
 		previous = member.PeerHost()

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,13 +14,31 @@ import (
 // LostData reports whether the host is a voter without that member's data. Such a member can't start again.
 func (c Controller) LostData(s etcd.State) bool {
 	member, found := c.Member(s.Members)
-	return found && !member.Idle() && c.SSH == nil && (!c.EtcdData || c.HasRemovedData(s))
+	return found && !member.Idle() && c.SSH == nil && (!c.EtcdData || c.HasOtherHistory(s))
 }
 
-// HasRemovedData reports whether the host has the data of a member that etcd's quorum doesn't list. Starting k0s there
-// isn't safe: if that data is from another recovery, its etcd tells the members that they were removed, and they stop.
-func (c Controller) HasRemovedData(s etcd.State) bool {
-	return s.HasQuorum() && c.OwnID() != 0 && !etcd.Member{ID: c.OwnID()}.In(s.Members)
+// View returns what the controller's etcd reports, or else what its files say. It's zero if neither is known.
+func (c Controller) View(s etcd.State) etcd.View {
+	if c.MemberID == 0 && c.Stored != nil {
+		return *c.Stored
+	}
+	return s.Views[c.MemberID]
+}
+
+// HasOtherHistory reports whether etcd has a quorum that the host's data isn't a part of. Either its member was removed,
+// or a recovery or restore has separated the two. Starting k0s there isn't safe: the survivor of a recovery tells the
+// previous members that they were removed, and they stop.
+func (c Controller) HasOtherHistory(s etcd.State) bool {
+	own := c.View(s)
+	if !s.HasQuorum() || own.Status.ID == 0 {
+		return false
+	}
+	if len(own.Members) == 0 { // a learner has no list
+		return !etcd.Member{ID: own.Status.ID}.In(s.Members)
+	}
+	return !slices.ContainsFunc(slices.Collect(maps.Values(s.Views)), func(other etcd.View) bool {
+		return other.HasQuorum() && etcd.SameHistory(own, other)
+	})
 }
 
 // notMember finds a host that isn't a voter with its own data.
@@ -28,7 +47,7 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	voter := found && !member.Idle()
 	joining := c.Token || c.CA != "" && !c.EtcdData && !voter
 	switch {
-	case d.markedForRemoval(c.Name) && !d.busy():
+	case d.markedForRemoval(c.Name) && !d.busy() && !c.LostData(d.Etcd): // other commands have to know that
 		return new(d.unfinishedRemoval(c.Name))
 	case len(d.Etcd.Members) == 0 && c.CA != "" && c.API == nil && !c.EtcdData:
 		return new(finding(NotChecked, Unknown, c.Name, "k0s doesn't run its own etcd on "+theHosts))

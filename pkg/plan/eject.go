@@ -107,15 +107,17 @@ func (e *ejection) cleanUp() {
 }
 
 // hasForgottenData reports whether the host has etcd data of another member than the one that this command removes, or
-// that an interrupted run has marked. If a recovery or restore has removed that member, its data can have changes that
-// the cluster lacks.
+// that an interrupted run has marked, or data that lists none of the remaining members. After a recovery or restore, such
+// data can have changes that the cluster lacks.
 func (e *ejection) hasForgottenData() bool {
 	id := e.r.Member.ID
 	object, _ := e.r.EtcdMemberIn(e.state.Objects.EtcdMembers)
 	if id == 0 && object.DrainedBy != "" && !health.OutOfService(object.DrainedBy) { // see needsMark
 		id = identityOfEtcdMember(object).member
 	}
-	return e.host.EtcdData && (id == 0 || cmp.Or(e.host.OwnID(), id) != id)
+	own := e.host.View(e.state.Etcd)
+	separate := own.IsVoter() && !slices.ContainsFunc(e.Scope.Members, func(m etcd.Member) bool { return m.In(own.Members) })
+	return e.host.EtcdData && (id == 0 || cmp.Or(own.Status.ID, id) != id || separate)
 }
 
 // replace returns the next of up to three stages. A healthy controller leaves after the new one has joined, so the

@@ -146,6 +146,10 @@ func ejectCases() map[string]ejectCase {
 			d.stop(3)
 			d.cp(3).Stored.Status.ID = 0xd3
 		}, want{"remove-member", "keep-data(cp3)", "reset(cp3)"}},
+		"it's the survivor of an abandoned recovery": {3, "cp3", none, func(d draft) {
+			d.stop(3)
+			d.cp(3).Stored.Members = []etcd.Member{draftMember(3)}
+		}, want{"remove-member", "keep-data(cp3)", "reset(cp3)"}},
 		"it may run any member": {3, "renamed", none, func(d draft) {
 			d.crash(3)
 			c := d.cp(3)

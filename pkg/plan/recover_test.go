@@ -66,6 +66,11 @@ func survivorCases() goalCases {
 		"only damaged data": {1, 0, func(d draft) { d.crash(1) }, refusal("etcd doesn't start on cp1: see `journalctl")},
 		"all are lost":      {2, 0, func(d draft) { d.powerOff(1, 2) }, refusal("cp2: no route")},
 
+		"only a removed member is left": {2, 0, func(d draft) {
+			d.reboot(2)
+			d.cp(2).Stored.Members = []etcd.Member{draftMember(1)}
+			d.powerOff(1)
+		}, refusal("--from-backup")},
 		"all have moved": {3, 0, func(d draft) {
 			d.setIndex(2, 101)
 			d.renumber(1)

@@ -134,16 +134,13 @@ func findMoves(s *health.Snapshot) (moves Moves, moved []controller) {
 		}
 	}
 	for _, c := range reachable(s) {
-		own := s.Etcd.Views[c.MemberID]
-		if c.Stored != nil {
-			own = *c.Stored
-		}
+		own := c.View(s.Etcd)
 		list := own
 		if current.HasQuorum() {
 			list = current
 		}
 		member, _ := etcd.State{Members: list.Members}.Member(own.Status.ID)
-		if from := c.MovedFrom(member); from.IsValid() && own.Status.Cluster == list.Status.Cluster {
+		if from := c.MovedFrom(member); from.IsValid() && !c.HasOtherHistory(s.Etcd) {
 			moves, moved = append(moves, Move{HostOf(c.Host), member, from, c.Address}), append(moved, c)
 		}
 	}

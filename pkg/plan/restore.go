@@ -169,7 +169,7 @@ func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has
 	// created an empty etcd cluster.
 	split := i >= 0 && len(withData) > 1 && !withData[i].Starts() || s.Etcd.Split() ||
-		slices.ContainsFunc(withData, func(c controller) bool { return c.HasRemovedData(s.Etcd) && !c.Token })
+		slices.ContainsFunc(withData, func(c controller) bool { return c.HasOtherHistory(s.Etcd) && !c.Token })
 	// A host that was reset after it joined can't join again, and etcd may need it for the quorum.
 	wasReset := func(c controller) bool { return !c.Starts() && c.LostData(s.Etcd) }
 	if i < 0 || split || slices.ContainsFunc(reachable(s), wasReset) || hasMoved(withData[i]) {
@@ -228,7 +228,7 @@ func checkUnknownData(controllers []controller) []error {
 	var problems []error
 	for _, c := range filter(controllers, func(c controller) bool { return !hasCA(c) && (c.EtcdData || c.Starts()) }) {
 		problems = append(problems, fmt.Errorf("%s: k0s has run there, but not as a controller of the backup's cluster "+
-			"with its data in dataDir: correct the cluster file", c.ID))
+			"with its data in dataDir: correct the cluster file. If the host was only joining, run `k0s stop` there", c.ID))
 	}
 	return problems
 }
@@ -257,7 +257,7 @@ func presentMembers(s *health.Snapshot) []etcd.Member {
 	for _, c := range s.Controllers {
 		switch views = append(views, s.Etcd.Views[c.MemberID]); {
 		case c.Stored == nil:
-		case c.HasRemovedData(s.Etcd):
+		case c.HasOtherHistory(s.Etcd):
 			views = append(views, *c.Stored)
 		case c.Stored.Status.Index >= latest.Status.Index:
 			latest = *c.Stored

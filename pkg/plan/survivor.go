@@ -76,7 +76,7 @@ func movedFrom(c controller, view etcd.View) netip.Addr {
 // onlyHasFiles reports whether a voter's files are readable, and starting k0s can't make it respond: its host has a new
 // address, or its etcd has started and waits for a quorum.
 func onlyHasFiles(c controller) bool {
-	return c.Stored != nil && !c.Stored.Status.Learner && (c.AwaitsPeers || movedFrom(c, *c.Stored).IsValid())
+	return c.Stored != nil && c.Stored.IsVoter() && (c.AwaitsPeers || movedFrom(c, *c.Stored).IsValid())
 }
 
 // progress returns the checkpoint of an interrupted recovery, or the zero value.
@@ -199,7 +199,7 @@ func (d situation) choose(selection health.Selection, now time.Time) (recovery, 
 // survivor returns the index of the candidate that the recovery continues with.
 func (d situation) survivor(selection health.Selection) (int, error) {
 	if !d.state.HasQuorum() {
-		return bestCandidate(d.candidates, etcd.Voters(d.members()))
+		return bestCandidate(d.candidates, d.members())
 	}
 	i := slices.IndexFunc(d.candidates, Candidate.isAlone)
 	alone := d.candidates[i]
@@ -220,11 +220,14 @@ func (d situation) survivor(selection health.Selection) (int, error) {
 }
 
 // bestCandidate returns the index of the candidate with the most recent data. If there's a better way to get the quorum
-// back, or data of unknown age, or none, it returns an error. voters includes the unreachable ones.
+// back, or data of unknown age, or none, it returns an error. members includes the unreachable ones.
 //
 // A checkpoint never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
-func bestCandidate(candidates []Candidate, voters int) (int, error) {
-	known := names(candidates, func(c Candidate) bool { return c.member() != 0 && !c.MovedFrom.IsValid() })
+func bestCandidate(candidates []Candidate, members []etcd.Member) (int, error) {
+	voters := etcd.Voters(members)
+	known := names(candidates, func(c Candidate) bool {
+		return etcd.Member{ID: c.member()}.In(members) && !c.MovedFrom.IsValid()
+	})
 	enough := voters > 0 && len(known) >= etcd.Quorum(voters) && !slices.ContainsFunc(candidates, Candidate.isolated)
 	toStart := names(candidates, func(c Candidate) bool {
 		hasSurvivor := slices.ContainsFunc(candidates, func(s Candidate) bool {

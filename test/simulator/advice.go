@@ -79,7 +79,7 @@ func (s *scenario) follow(c *cluster, f fix, calm bool) {
 		switch {
 		case len(a.Command) == 0:
 			s.tell("by hand: %s", a.Description)
-			s.repair(c, f)
+			s.repair(c, f, a.Description)
 		case len(a.Hosts) > 0:
 			s.runOn(a.Hosts, a.Command)
 		case a.Command[1] == "delete" || a.Command[1] == "annotate" || a.Command[1] == "-n":
@@ -130,6 +130,9 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		}
 		if strings.Contains(err.Error(), mayBeRemoved(h.address)) {
 			s.resetRemoved(c, h)
+		}
+		if strings.Contains(err.Error(), stillRuns(h)) && !slices.Contains(c.file.controllers, h) {
+			s.lose(h)
 		}
 		if h.data != nil && !slices.Contains(c.file.controllers, h) && slices.Contains(s.namesIn(err.Error()), h.name) {
 			s.addToFile(c, h)
@@ -239,7 +242,7 @@ func (s *scenario) runOn(names, command []string) {
 func (s *scenario) kubectl(c *cluster, args []string) {
 	s.tell("kubectl %v", args)
 	api := s.apiFor(c)
-	if args[0] != "delete" || api == nil || !api.serves() {
+	if args[0] == "-n" || api == nil || !api.serves() {
 		return
 	}
 	s.commit(api, func(state *state) {
@@ -247,12 +250,16 @@ func (s *scenario) kubectl(c *cluster, args []string) {
 		if args[1] == "etcdmember" {
 			objects = &state.etcdMembers
 		}
-		*objects = without(*objects, objectOf(*objects, s.find(args[2])))
+		if h := s.find(args[2]); args[0] == "annotate" {
+			changeObject(objects, h, func(o *object) { o.mark = "" })
+		} else {
+			*objects = without(*objects, objectOf(*objects, h))
+		}
 	})
 }
 
 // repair does what a finding asks a person to do. It goes by the finding's ID, so that the wording can change.
-func (s *scenario) repair(c *cluster, f fix) {
+func (s *scenario) repair(c *cluster, f fix, instruction string) {
 	var hosts []*host
 	for _, name := range f.Hosts {
 		if h := s.find(name); h != nil && h.owner == c {
@@ -294,6 +301,10 @@ func (s *scenario) repair(c *cluster, f fix) {
 	case health.Interrupted:
 		if api := first(c.file.controllers, (*host).serves); len(f.Hosts) == 0 && s.unfinishedCommand(api) != nil {
 			_ = s.commandWithFlags(c, s.unfinishedCommand(api), true) // the next diagnosis shows whether it has helped
+		}
+	case health.NoControlPlane:
+		for _, name := range s.namesIn(instruction) {
+			s.reset(s.find(name))
 		}
 	case health.EtcdSplit:
 		s.resetOutdated(c, filter(s.hosts, (*host).serves)...)

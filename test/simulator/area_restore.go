@@ -146,8 +146,13 @@ func (r *run) checkOriginalIsSilent() error {
 	for _, h := range r.workers {
 		addresses = append(addresses, h.server)
 	}
-	return problemIf(slices.ContainsFunc(addresses, func(address netip.Addr) bool {
-		api := r.route(usersNetwork, address)
-		return api != nil && api.ca == r.backup.ca
-	}), "the backup's control plane still runs")
+	return checkEach(addresses, func(address netip.Addr) error {
+		if api := r.route(usersNetwork, address); api != nil && api.ca == r.backup.ca {
+			return errors.New(stillRuns(api))
+		}
+		return nil
+	})
 }
+
+// stillRuns stands for the errors that tell the user to power off a controller from before a restore.
+func stillRuns(h *host) string { return "another controller still runs at " + h.address.String() + ":" }

@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -91,10 +92,12 @@ func (r *run) checkNotTaken(lb *host) error {
 
 // checkRunsNoOther is like LoadBalancer.RunningOther.
 func (r *run) checkRunsNoOther(lb *host) error {
-	return problemIf(slices.ContainsFunc(lb.proxy.servers, func(s server) bool {
-		h := r.at(s.address)
-		return h != nil && !r.state.Identity().HasController(s.address) && h.ready && lb.reaches(h)
-	}), "%s forwards to another controller that runs", lb)
+	return checkEach(lb.proxy.servers, func(s server) error {
+		if h := r.at(s.address); h != nil && !r.state.Identity().HasController(s.address) && h.ready && lb.reaches(h) {
+			return fmt.Errorf("%s %s forwards to it", stillRuns(h), lb)
+		}
+		return nil
+	})
 }
 
 func (r *run) checkAddressIsFree() error {

@@ -266,13 +266,21 @@ func (w *world) starts() (n int) {
 }
 
 // isPredictable reports whether the state shows every member that runs, and all have the same history. Otherwise, no
-// effect can predict the quorum.
+// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either. And once a
+// learner is removed, k0s may continue the joins of other hosts by itself.
 func (r *run) isPredictable() bool {
-	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.etcdRuns })
+	own := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster })
+	if r.line[0] == "etcd-members" && slices.ContainsFunc(own, func(h *host) bool {
+		return h.role == controller && h.running && h.data == nil
+	}) {
+		return false
+	}
+	running := filter(own, func(h *host) bool { return h.etcdRuns })
 	return !slices.ContainsFunc(running, func(h *host) bool {
-		return h.data.history != running[0].data.history || !slices.ContainsFunc(r.state.Controllers, func(c health.Controller) bool {
-			return c.ID == h.name && (c.SSH == nil || c.Serves)
-		})
+		return h.firewalled && !r.hasQuorum(r.cluster) || h.data.history != running[0].data.history ||
+			!slices.ContainsFunc(r.state.Controllers, func(c health.Controller) bool {
+				return c.ID == h.name && (c.SSH == nil || c.Serves)
+			})
 	})
 }
 

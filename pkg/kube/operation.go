@@ -183,8 +183,7 @@ func (c *Cluster) Operation(ctx context.Context, abandoned func(holder string) b
 	return Operation{Interrupted: *lease.Spec.HolderIdentity}, nil
 }
 
-// OutdatedError means that another command has ended after this one started. So the hosts and the cluster file may have
-// changed since they were checked.
+// OutdatedError means that another command has run while this one held no lock.
 type OutdatedError struct{}
 
 func (*OutdatedError) Error() string {

@@ -77,8 +77,11 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		peers     = withNewPeers(s, seed, controllers, members)
 	)
 	stage.checkRestarts(s, active, peers)
-	if s.Objects.Unknown != nil && hasCA(seed) && len(stopped.Hosts) > 0 && slices.ContainsFunc(workers, isStopped) {
-		// Only the API knows whether a stopped worker is out of service. So the rest is another stage.
+	// Only a running etcd leads to members that aren't in the file, and only the API knows whether a stopped worker is
+	// out of service. In both cases, the rest is another stage.
+	membersUnknown := seed.Stored != nil && len(otherVoters(controllers, seed.Stored.Members)) > 0
+	marksUnknown := s.Objects.Unknown != nil && hasCA(seed) && slices.ContainsFunc(workers, isStopped)
+	if len(stopped.Hosts) > 0 && (membersUnknown || marksUnknown) {
 		stage.add(StartControllers{stopped}, AwaitAPI{Started: stopped.Hosts})
 		stage.Last, stage.Incomplete = false, nil
 		return stage
@@ -270,7 +273,7 @@ func isReady(c controller, members []etcd.Member) bool {
 	return isVoter(c, members) && c.Running && c.Serving()
 }
 
-func lacksFiles(c controller) bool    { return !hasJoined(c) }
+func lacksFiles(c controller) bool    { return !c.HasJoined() }
 func hasCheckpoint(c controller) bool { return c.Checkpoint != nil }
 func isNewWorker(w worker) bool       { return !w.Joined() }
 func needsStart(w worker) bool        { return !w.Joined() || w.Service != "active" }

@@ -36,7 +36,7 @@ func initCases() goalCases {
 		"healthy":        {3, 0, nil, []string{"repair-kubernetes-default", "!start-first", "!join", "!affects"}},
 		"one controller": {1, 2, nil, []string{"copy-files(cp2 cp3)", "join(cp2 cp3)", "!start-first"}},
 		"all are stopped": {3, 0, func(d draft) { d.stop(1, 2, 3) },
-			[]string{"start-first(cp1 cp2 cp3)", "await-api", "!" + string(NoDataWasMovedAside)}},
+			[]string{"start-first(cp1 cp2 cp3)", "await-api", "!stage 2", "!" + string(NoDataWasMovedAside)}},
 		"the first one is stopped":     {3, 0, func(d draft) { d.stop(1) }, []string{"seed(cp2)", "start-first(cp1)"}},
 		"a failed join isn't the seed": {2, 0, func(d draft) { d.cp(1).Token = true }, []string{"seed(cp2)"}},
 		"only a CA is left": {0, 1, func(d draft) { d.cp(1).CA, d.cp(1).Service = draftCA, "inactive" },
@@ -62,6 +62,8 @@ func initCases() goalCases {
 		"an upgrade, but nothing to join": {3, 0, func(d draft) { d.Objects.Upgrade = &health.Upgrade{} }, nil},
 		"a member that isn't in the file": {3, 0, func(d draft) { d.loseSSH(3); d.cp(3).Listed = false },
 			[]string{"warn: controller cp3 (10.10.3.2)"}},
+		"only that member runs": {3, 0, func(d draft) { d.stop(1, 2); d.cp(3).Listed = false },
+			[]string{"start-first(cp1 cp2)", "await-api", "stage 2", "warn: controller cp3", "verify"}},
 		"that member is down": {3, 0, func(d draft) { d.powerOff(3); d.cp(3).Listed = false }, []string{"refuse", "cp3"}},
 
 		"a conversion": {2, 0, func(d draft) { d.cp(2).Bypasses, d.Workers[0].Bypasses = true, true },

@@ -22,7 +22,7 @@ const (
 // repair returns the first repair that the control plane needs.
 func (g Update) repair(s *health.Snapshot) (stage Stage, needed bool) {
 	controllers := reachable(s)
-	if len(controllers) == 0 || slices.ContainsFunc(controllers, isIsolated) { // the update refuses
+	if len(controllers) == 0 || slices.ContainsFunc(controllers, controller.Isolated) { // the update refuses
 		return stage, false
 	}
 	for _, consider := range []func(*health.Snapshot, *Stage){

@@ -28,7 +28,7 @@ func memberStage(s *health.Snapshot) (stage Stage, voters []controller) {
 	members, problems := membersOf(s, seed)
 	if len(problems) > 0 {
 		stage.refuse(problems...)
-		return stage, filter(controllers, hasJoined)
+		return stage, filter(controllers, controller.HasJoined)
 	}
 	stage.refuse(s.Objects.CheckIdle())
 	others := filter(controllers, func(c controller) bool { return !isVoter(c, members) })
@@ -58,7 +58,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	}
 	for _, c := range reachable(s) {
 		switch {
-		case isIsolated(c):
+		case c.Isolated():
 			stage.refuse(fmt.Errorf("%s: an interrupted recovery has made it the only member of its etcd: run `%s`", c.ID,
 				s.Selection.Suggest("kubectl ha-recover")))
 		case !isVoter(c, stage.Scope.Members):
@@ -69,12 +69,6 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	}
 	stage.Checks = []Check{BalancersAreConfigured, HostsRunOurK0s}
 	return stage, voters
-}
-
-// isIsolated reports whether an interrupted recovery has made the controller the only member of its etcd. If k0s starts
-// there, there may be two control planes.
-func isIsolated(c controller) bool {
-	return c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged
 }
 
 // isUnfinished reports whether a command, such as "ha-update", has left its work on the controller.

@@ -122,10 +122,6 @@ func hasCA(c controller) bool { return c.CA != "" }
 
 func hasData(c controller) bool { return c.EtcdData }
 
-// hasJoined reports whether a controller has completed its join. A failed join leaves a token, or a CA without a
-// database.
-func hasJoined(c controller) bool { return c.CA != "" && c.EtcdData && !c.Token }
-
 // isVoter reports whether etcd has a voter at the controller's address.
 func isVoter(c controller, members []etcd.Member) bool {
 	member, found := etcd.ByAddress(members, c.Address)
@@ -141,9 +137,9 @@ func runsAny(controllers []controller, member etcd.Member) bool {
 // and those to other hosts. Among equals, it returns the first in the file. The list must not be empty.
 func chooseSeed(controllers []controller) controller {
 	for _, prefers := range []func(controller) bool{
-		func(c controller) bool { return hasJoined(c) && c.Serving() && c.Running },
-		func(c controller) bool { return hasJoined(c) && c.Running },
-		hasJoined,
+		func(c controller) bool { return c.HasJoined() && c.Serving() && c.Running },
+		func(c controller) bool { return c.HasJoined() && c.Running },
+		controller.HasJoined,
 		hasCA,
 	} {
 		if i := slices.IndexFunc(controllers, prefers); i >= 0 {

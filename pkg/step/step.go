@@ -192,13 +192,11 @@ func SkipIfNone[T any](list func() []T, reason string) func(context.Context) (st
 	}
 }
 
-// Together returns a step that runs two independent steps at the same time. It has the ID of the first one. Both need
-// Skip and Detail, and can't have Undo. If one fails, the other one still finishes.
-func Together(title string, first, second Step) Step {
+// Together returns a step that runs two independent steps at the same time. Both need Skip and Detail, and
+// can't have Undo. If one fails, the other one still finishes.
+func Together(first, second Step) Step {
 	var due []Step // set by Skip
 	return Step{
-		ID:    first.ID,
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			var reasons []string
 			due = nil

@@ -182,7 +182,7 @@ func TestTogether(t *testing.T) {
 		"one is done":               {done, part("", func() error { return nil }), "", nil},
 		"both are done":             {done, done, "already installed", nil},
 	} {
-		s := Together("Install", c.first, c.second)
+		s := Together(c.first, c.second)
 		reason, _ := s.Skip(t.Context())
 		if err := s.Run(t.Context()); reason != c.reason || !errors.Is(err, c.err) {
 			t.Errorf("%s: got %q, %v", name, reason, err)

@@ -91,7 +91,7 @@ func (o *Options) save(ctx context.Context, cp *controlplane.Scope, path string)
 	b := &backup.Download{
 		Cluster: cp.File.Cluster.Name, From: source, Path: path, Stdout: report.Unfiltered(o.Out),
 	}
-	return read(ctx, &o.Options, cp.Report, commandName, b.Step("Take a backup", cp.Settings), func(result step.Result) {
+	return read(ctx, &o.Options, cp.Report, commandName, b.Step(cp.Settings), func(result step.Result) {
 		out := o.Out
 		if path == standardOutput {
 			out = o.ErrOut

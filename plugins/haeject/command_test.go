@@ -122,7 +122,7 @@ func TestCompleteAddsReplacement(t *testing.T) {
 		if o.Cluster.Cluster.Find(target).Conn.ID() != o.Replacement {
 			t.Errorf("%s: %+v", target, o.Replacement)
 		}
-		if reason, err := o.entries.Add("Add it").Skip(t.Context()); err != nil || reason != "" != inFile {
+		if reason, err := o.entries.Add().Skip(t.Context()); err != nil || reason != "" != inFile {
 			t.Errorf("%s: %q, %v", target, reason, err)
 		}
 	}

@@ -10,7 +10,9 @@ import (
 )
 
 func (o *Options) kubeconfig() execute.Kubeconfig {
-	k := execute.Kubeconfig{Path: o.WriteKubeconfig, Context: cmp.Or(o.Cluster.Cluster.Name, "k0s"), ClusterFile: o.FileRecord()}
+	k := execute.Kubeconfig{
+		Path: o.WriteKubeconfig, Context: cmp.Or(o.Cluster.Cluster.Name, "k0s"), ClusterFile: o.FileRecord(),
+	}
 	if o.MergeKubeconfig {
 		k.Merge, k.Path = true, cmp.Or(o.Kubeconfig, clientcmd.NewDefaultPathOptions().GetDefaultFilename())
 	}

@@ -1,6 +1,7 @@
 package hareset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +58,7 @@ func (o *Options) Run(ctx context.Context) error {
 func (o *Options) reset(ctx context.Context, hosts *observe.Observer) error {
 	backups, err := findBackups(ctx, hosts.Scope())
 	if err != nil {
-		return cli.Preflight(machine.Problems(err))
+		return cmp.Or(ctx.Err(), cli.Preflight(machine.Problems(err)))
 	}
 	var confirmed bool
 	err = execute.New(commandName, hosts, execute.Inputs{}).Run(ctx, execute.Command{

@@ -28,10 +28,10 @@ type Download struct {
 }
 
 // Step returns the step that takes the backup, and checks that it's complete.
-func (b *Download) Step(title string, s *machine.Settings) step.Step {
+func (b *Download) Step(s *machine.Settings) step.Step {
 	return step.Step{
 		ID:    "backup",
-		Title: title,
+		Title: "Take a backup",
 		Detail: func(context.Context) ([]string, error) {
 			return []string{fmt.Sprintf("%s: write a backup to %s", b.From.Name(), b.Path)}, nil
 		},

@@ -83,7 +83,8 @@ func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
 		if !m.New && (id.HasCA(cp.Observed(m).CA) || !id.Exists()) {
 			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
-				Machine: m.Machine, Install: m.Installation("", k0sconfig.InstallFlags(cp)...), Controller: m, Config: k0sconfig.Desired(cp, m),
+				Machine: m.Machine, Install: m.Installation("", k0sconfig.InstallFlags(cp)...),
+				Controller: m, Config: k0sconfig.Desired(cp, m),
 			})
 		}
 	}

@@ -21,10 +21,15 @@ import (
 func (e *Executor) steps(actions []plan.Action) []step.Step {
 	steps := make([]step.Step, len(actions))
 	for i, a := range actions {
-		steps[i] = e.step(a)
-		steps[i].ID, steps[i].Title = a.Describe().ID, a.Describe().Title
+		steps[i] = named(e.step(a), a)
 	}
 	return steps
+}
+
+// named returns the step with the ID and the title of its action.
+func named(s step.Step, a plan.Action) step.Step {
+	s.ID, s.Title = a.Describe().ID, a.Describe().Title
+	return s
 }
 
 // step returns the code that carries out an action.
@@ -38,15 +43,15 @@ func (e *Executor) step(action plan.Action) step.Step {
 
 	// Setting up hosts.
 	case plan.PrepareHosts:
-		return machine.Prepare("", s, e.machines(a.Hosts))
+		return machine.Prepare(s, e.machines(a.Hosts))
 	case plan.CopyFiles:
 		return join.CopyFiles(cp, e.found.files)
 	case plan.RunHooks:
-		return machine.RunHooks("", s, e.machines(a.Hosts), a.When)
+		return machine.RunHooks(s, e.machines(a.Hosts), a.When)
 	case plan.InstallK0s:
-		return machine.InstallK0s("", s, e.found.release)
+		return machine.InstallK0s(s, e.found.release)
 	case plan.InstallPackages:
-		return step.Together("", machine.InstallK0s("", s, e.found.release), loadbalancer.Install(lb))
+		return step.Together(machine.InstallK0s(s, e.found.release), loadbalancer.Install(lb))
 	case plan.CreateCluster:
 		return join.Create(cp)
 	case plan.StartControllers:
@@ -64,9 +69,9 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.RepointWorkers:
 		return repointWorkers(s, lb.Config, e.machines(a.Hosts))
 	case plan.ClearTokens:
-		return machine.ClearTokens("", s, e.machines(a.Hosts))
+		return machine.ClearTokens(s, e.machines(a.Hosts))
 	case plan.AllowSyncer:
-		return syncerinstall.Allow("", cp, lb, e.machines(a.Joining))
+		return syncerinstall.Allow(cp, lb, e.machines(a.Joining))
 	case plan.AwaitWorkers:
 		return e.awaitWorkers()
 	case plan.VerifyCluster:
@@ -110,7 +115,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.RemovePreviousAddresses:
 		return e.updater.RemovePreviousAddresses(a)
 	case plan.AddNewAddresses:
-		return lb.Add("", "", cp.AllServers, nil)
+		return lb.Add(cp.AllServers, nil)
 	case plan.VerifyMove:
 		return verify(s, verification{Name: "API", Run: e.checkAPI})
 	case plan.FinishMove:
@@ -150,13 +155,13 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.WriteAddress:
 		return writeAddress(cp, e.controller(a.On))
 	case plan.AddSeed:
-		return lb.Add("", "", cp.AllServers, nil)
+		return lb.Add(cp.AllServers, nil)
 	case plan.DeleteStaleObjects:
 		return deleteStaleObjects(cp, e.cp.FindAll(a.Returning))
 	case plan.MoveDataAside:
 		return e.moveDataAside(a)
 	case plan.ResetControllers:
-		return machine.Reset("", s, e.machines(a.Hosts), k0s.CNIDirs()...)
+		return machine.Reset(s, e.machines(a.Hosts), k0s.CNIDirs()...)
 	case plan.VerifyAPI:
 		return verify(s, e.checkAddressServes(e.cp.FindAll(a.Joining)))
 	case plan.WriteCheckpoint:
@@ -200,19 +205,19 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.StopHosts:
 		return stopHosts(s, e.machines(a.Hosts), lb.Config)
 	case plan.RevokeSyncer:
-		return syncerinstall.Revoke("", lb)
+		return syncerinstall.Revoke(lb)
 	case plan.ReleaseAddress:
-		return loadbalancer.ReleaseAddress("", lb)
+		return loadbalancer.ReleaseAddress(lb)
 	case plan.RemoveBlock:
-		return loadbalancer.RemoveBlock("", lb)
+		return loadbalancer.RemoveBlock(lb)
 	case plan.RemoveCheckCertificate:
-		return loadbalancer.RemoveFiles("", lb)
+		return loadbalancer.RemoveFiles(lb)
 	case plan.WipeWorkers:
-		return machine.Reset("", s, e.machines(a.Hosts))
+		return machine.Reset(s, e.machines(a.Hosts))
 	case plan.DeleteHostBackups:
 		return deleteHostBackups(s, e.machines(a.Hosts))
 	case plan.WipeControllers:
-		return machine.Reset("", s, e.machines(a.Hosts))
+		return machine.Reset(s, e.machines(a.Hosts))
 	case plan.UninstallK0s:
 		return uninstallK0s(s, e.machines(a.Hosts))
 
@@ -234,19 +239,19 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	case plan.BalancerPackages:
 		return loadbalancer.Install(lb)
 	case plan.BalancerFirewall:
-		return loadbalancer.AllowHAProxy("", lb)
+		return loadbalancer.AllowHAProxy(lb)
 	case plan.SyncerHelper:
-		return syncerinstall.InstallHelper("", e.found.syncer)
+		return syncerinstall.InstallHelper(e.found.syncer)
 	case plan.ReservedServers:
-		return lb.Add("", "", cp.ReservedServers, nil)
+		return lb.Add(cp.ReservedServers, nil)
 	case plan.AllServers:
-		return lb.Add("", "", cp.AllServers, cp.ReservedServers)
+		return lb.Add(cp.AllServers, cp.ReservedServers)
 	case plan.VirtualAddress:
-		return loadbalancer.AssignAddress("", lb)
+		return loadbalancer.AssignAddress(lb)
 	case plan.APIService:
 		return repairService(cp)
 	case plan.HealthCheckCertificate:
-		return loadbalancer.IssueCertificate("", lb, cp.Seed.HealthCheckCertificate, cp.ReservedServers)
+		return loadbalancer.IssueCertificate(lb, cp.Seed.HealthCheckCertificate, cp.ReservedServers)
 	case plan.KonnectivityKeepalive:
 		return setKeepalive(cp)
 	case plan.BackupSchedule:
@@ -258,11 +263,11 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	case plan.ConfigMap:
 		return saveHosts(cp)
 	case plan.Syncer:
-		return syncerinstall.Install("", e.found.syncer)
+		return syncerinstall.Install(e.found.syncer)
 	case plan.SyncerLabels:
-		return syncerinstall.LabelNodes("", cp)
+		return syncerinstall.LabelNodes(cp)
 	case plan.FileEntries:
-		return e.Entries.Add("")
+		return e.Entries.Add()
 	}
 	panic(fmt.Sprintf("no step for %q", part.Describe().Title))
 }

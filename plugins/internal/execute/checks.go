@@ -89,7 +89,7 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.Kubeconfig.check(cp)
 	case plan.SyncerIsAvailable:
 		var problems []error
-		e.found.syncer, problems = syncerinstall.Check(ctx, syncerinstall.OwnRelease(http.DefaultClient), cp, lb, e.cp.Hosts())
+		e.found.syncer, problems = syncerinstall.Check(ctx, syncerinstall.OwnRelease(http.DefaultClient), cp, lb, cp.Hosts())
 		return problems
 	}
 	if len(cp.Controllers()) == 0 { // the stage says why
@@ -174,10 +174,10 @@ func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stag
 	var unlisted, ports []error
 	var checking sync.WaitGroup
 	checking.Go(func() { unlisted = preflight.UnlistedBalancers(ctx, cp, lb, e.observer.Connect) })
-	checking.Go(func() { ports = lb.CheckPorts(ctx, e.cp.Hosts(), false) })
+	checking.Go(func() { ports = lb.CheckPorts(ctx, cp.Hosts(), false) })
 	problems := lb.Check(ctx, e.controllerAddresses(), e.ifComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
-		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, e.cp.State.Identity()), lb.CheckAddress(ctx, e.cp.Hosts()))
+		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, cp.State.Identity()), lb.CheckAddress(ctx, cp.Hosts()))
 	}
 	checking.Wait()
 	return slices.Concat(problems, unlisted, ports)
@@ -190,7 +190,7 @@ func (e *Executor) checkBalancersWork(ctx context.Context, stage plan.Stage) []e
 	if len(problems) == 0 && stage.Scope.Members != nil {
 		problems = lb.Check(ctx, e.controllerAddresses(), e.ifComplete(e.withReplaced(cp.MemberServers, stage)))
 	}
-	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, e.cp.Hosts(), true))
+	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, cp.Hosts(), true))
 }
 
 // ifComplete returns the function that lists HAProxy's servers, or nil if controllers are unreachable. Without those,

@@ -69,7 +69,8 @@ func portableFile(ctx context.Context, cp *controlplane.Scope, before string, le
 	}
 	members = slices.DeleteFunc(members, func(m etcd.Member) bool { return m.Idle() || m.In(leaving) })
 	remains := func(h *config.HostEntry) bool {
-		return slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.Address.String() == h.Address() }) ||
+		hasAddress := func(m *controlplane.Controller) bool { return m.Address.String() == h.Address() }
+		return slices.ContainsFunc(cp.Controllers(), hasAddress) ||
 			slices.ContainsFunc(members, func(m etcd.Member) bool { return m.PeerHost() == h.Address() })
 	}
 	var hosts []*config.HostEntry

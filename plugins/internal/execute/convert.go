@@ -84,7 +84,7 @@ func addExternalAddresses(ctx context.Context, cp *controlplane.Scope, lb *loadb
 	controllers []*controlplane.Controller) error {
 	for _, m := range controllers {
 		object, _ := k0sconfig.WithAddresses(cp, m.Config, m)
-		if err := rollout.Restart(cp, m, lb.Pause("", cp, m), m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {
+		if err := rollout.Restart(cp, m, lb.Pause(cp, m), m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {
 			return err
 		}
 		cp.Report.Host(m.Name()).Done("externalAddress is " + cp.File.LoadBalancer.Address)
@@ -106,7 +106,8 @@ func repairService(cp *controlplane.Scope) step.Step {
 }
 
 func skipRepair(ctx context.Context, cp *controlplane.Scope) (string, error) {
-	if cp.File.LoadBalancer.None || cp.Seed.Config.CPLB() || k0sconfig.Disables(cp, "endpoint-reconciler") { // k0s v1.36.3, cmd/controller
+	// See k0s v1.36.3, cmd/controller.
+	if cp.File.LoadBalancer.None || cp.Seed.Config.CPLB() || k0sconfig.Disables(cp, "endpoint-reconciler") {
 		return "the API servers manage its endpoints", nil
 	}
 	k, err := cp.API(ctx)

@@ -49,7 +49,7 @@ func (e *Executor) defragmentController(ctx context.Context, m *controlplane.Con
 		size = view.Status.DBSize
 		return m.At(err)
 	}
-	restart := rollout.Restart(cp, m, e.lb.Pause("", cp, m), step.Step{})
+	restart := rollout.Restart(cp, m, e.lb.Pause(cp, m), step.Step{})
 	restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
 	restart.Host.Await = append(restart.Host.Await, step.Step{Title: "defragmenting", Run: defragment},
 		rollout.AwaitRestart(cp, m))

@@ -16,9 +16,9 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 		for _, a := range stage.Actions {
 			_, needsAPI := a.(plan.Configure)
 			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || isCheckedInAdvance(p, a) {
-				steps = append(steps, e.steps([]plan.Action{a})...)
+				steps = append(steps, named(e.step(a), a))
 			} else {
-				steps = append(steps, e.laterStep(stage, a))
+				steps = append(steps, named(e.laterStep(stage, a), a))
 			}
 		}
 	}
@@ -48,14 +48,13 @@ func (e *Executor) laterStep(stage plan.Stage, action plan.Action) step.Step {
 		later.New = m.New || m.In(fresh.Hosts)
 		hosts = append(hosts, &later)
 	}
-	title := action.Describe().Title
 	switch a := action.(type) {
 	case plan.PrepareHosts:
-		return machine.Prepare(title, e.cp.Settings, hosts)
+		return machine.Prepare(e.cp.Settings, hosts)
 	case plan.RunHooks:
-		return machine.RunHooks(title, e.cp.Settings, hosts, a.When)
+		return machine.RunHooks(e.cp.Settings, hosts, a.When)
 	case plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found them
-		return e.steps([]plan.Action{a})[0]
+		return e.step(a)
 	}
-	return step.Step{Title: title}
+	return step.Step{}
 }

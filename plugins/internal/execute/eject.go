@@ -87,7 +87,7 @@ func (l *removal) step(action plan.Action) step.Step {
 	cp, lb := l.cp, l.lb
 	switch a := action.(type) {
 	case plan.AddReplacement:
-		return lb.Add("", "", l.whileServing(cp.AllServers), nil)
+		return lb.Add(l.whileServing(cp.AllServers), nil)
 	case plan.TakeSnapshot:
 		return l.takeSnapshot()
 	case plan.SaveAddress:
@@ -95,13 +95,13 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.MarkForRemoval:
 		return l.mark()
 	case plan.WithdrawTraffic:
-		return lb.Drain("", l.servers())
+		return lb.Drain(l.servers())
 	case plan.TransferLeadership:
 		return l.moveLeader()
 	case plan.DrainTarget:
 		return l.drainNode()
 	case plan.AwaitNoNewConnections:
-		return loadbalancer.AwaitQuiet("", lb, l.servers())
+		return loadbalancer.AwaitQuiet(lb, l.servers())
 	case plan.EndAPIConnections:
 		return l.endConnections()
 	case plan.StopTarget:
@@ -119,9 +119,9 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.KeepForgottenData:
 		return l.keepData()
 	case plan.ResetTarget:
-		return machine.Reset("", l.cp.Settings, []*machine.Machine{l.machine})
+		return machine.Reset(l.cp.Settings, []*machine.Machine{l.machine})
 	case plan.RemoveFromBalancer:
-		return lb.Remove("", l.servers(), cp.ReservedServers)
+		return lb.Remove(l.servers(), cp.ReservedServers)
 	case plan.RemoveFromConfigMap:
 		return saveHosts(cp, l.Member)
 	case plan.RecordRemoval:

@@ -32,7 +32,7 @@ func (l *removal) disconnect() step.Step {
 	if !l.Reachable() {
 		wait = 0 // an unreachable host doesn't close its connections
 	}
-	return loadbalancer.Disconnect("", l.lb, l.servers(), wait)
+	return loadbalancer.Disconnect(l.lb, l.servers(), wait)
 }
 
 func (l *removal) keepData() step.Step {

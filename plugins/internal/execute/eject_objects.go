@@ -35,7 +35,7 @@ func (l *removal) mark() step.Step {
 }
 
 func (l *removal) drainNode() step.Step {
-	return rollout.DrainNode("", l.cp, l.Node, l.Inputs.Removal.Drain)
+	return rollout.DrainNode(l.cp, l.Node, l.Inputs.Removal.Drain)
 }
 
 // ownObjects has the names of the controller's objects in the API. A name is empty if the object doesn't exist.

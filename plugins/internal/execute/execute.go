@@ -172,11 +172,14 @@ func (e *Executor) preflight(ctx context.Context, check func() error) error {
 	}
 	defer e.Unlock()
 	err := e.lockControllers(ctx)
-	if _, isLocked := errors.AsType[*host.LockedError](err); err != nil && !isLocked && !e.locks.controllers {
-		return problems // they may be why a host can't be locked
-	}
-	if err != nil {
+	_, busy := errors.AsType[*host.LockedError](err)
+	switch {
+	case busy, err != nil && e.locks.controllers: // another command is running, or has changed the cluster file
 		return err
+	case err != nil: // the problems may be why a host can't be locked
+		return problems
+	case e.options.DryRun == "client": // a dry run must not keep other commands waiting
+		return problems
 	}
 	return check()
 }

@@ -104,7 +104,7 @@ func routeTo(lb *loadbalancer.LoadBalancer, m *controlplane.Controller) step.Ste
 	servers := func() ([]haproxy.BackendServer, bool) {
 		return []haproxy.BackendServer{{Name: m.Name(), Address: m.Address, Active: true}}, true
 	}
-	s := loadbalancer.Configure("", "", lb, servers, nil)
+	s := loadbalancer.Configure(lb, servers, nil)
 	configure := s.Run
 	s.Run = func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, routeTimeout)

@@ -18,7 +18,7 @@ import (
 func (e *Executor) takeLastBackup(a plan.TakeLastBackup) step.Step {
 	cp := e.cp
 	download := &backup.Download{Cluster: cp.File.Cluster.Name, From: cp.Find(a.From.ID), Path: a.Path}
-	taking := download.Step("", cp.Settings)
+	taking := download.Step(cp.Settings)
 	take := taking.Run
 	taking.Run = func(ctx context.Context) error {
 		if err := take(ctx); err != nil {
@@ -51,7 +51,7 @@ func stopHosts(s *machine.Settings, hosts []*machine.Machine, lb *config.LoadBal
 			}
 			return errors.Join(err, m.Stop(ctx))
 		},
-	}.Step("", "", s)
+	}.Step(s)
 }
 
 // deleteHostBackups removes the backup timer, the backups, and the etcd data that recoveries have kept.
@@ -74,7 +74,7 @@ func deleteHostBackups(s *machine.Settings, hosts []*machine.Machine) step.Step 
 			}
 			return m.K0s.DeleteCopies(ctx)
 		},
-	}.Step("", "", s)
+	}.Step(s)
 }
 
 // uninstallK0s removes the k0s binary, and the remaining files of kubectl-ha.
@@ -88,7 +88,7 @@ func uninstallK0s(s *machine.Settings, hosts []*machine.Machine) step.Step {
 		Run: func(ctx context.Context, m *machine.Machine) error {
 			return m.K0s.Uninstall(ctx, machine.RunLog, installedBinaries(m.Entry)...)
 		},
-	}.Step("", "", s)
+	}.Step(s)
 }
 
 // installedBinaries returns the paths at which a command may have installed k0s on the host.

@@ -86,7 +86,7 @@ func (e *Executor) addControllerSteps(s *server, m *controlplane.Controller) {
 		s.services = append(s.services, "keepalived")
 	}
 	s.steps = rollout.ControllerHost(cp, m)
-	s.steps.StopTraffic = lb.Pause("draining its traffic", cp, m)
+	s.steps.StopTraffic = lb.Pause(cp, m)
 	s.steps.StopTraffic.Undo = func(ctx context.Context) error {
 		if err := lb.Resume(ctx, cp, m); err != nil {
 			return err
@@ -99,7 +99,8 @@ func (e *Executor) addControllerSteps(s *server, m *controlplane.Controller) {
 		}
 		return m.At(m.ReleaseAddress(ctx))
 	}
-	s.steps.Await = slices.Concat([]step.Step{startIfStopped(m.Machine)}, s.steps.Await, []step.Step{rollout.ReclaimAddress(cp, m)})
+	s.steps.Await = slices.Concat([]step.Step{startIfStopped(m.Machine)}, s.steps.Await,
+		[]step.Step{rollout.ReclaimAddress(cp, m)})
 	if s.Node != "" {
 		e.addNodeSteps(s, m.Machine)
 	}
@@ -247,7 +248,7 @@ func (e *Executor) putBack(ctx context.Context, planned plan.Server) error {
 func (e *Executor) unmark(planned plan.Server) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		if planned.Node != "" {
-			if err := rollout.DrainNode("", e.cp, planned.Node, e.Rollout.Drain).Undo(ctx); err != nil {
+			if err := rollout.DrainNode(e.cp, planned.Node, e.Rollout.Drain).Undo(ctx); err != nil {
 				return err
 			}
 		}

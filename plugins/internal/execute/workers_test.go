@@ -80,7 +80,7 @@ func TestSkipWorkers(t *testing.T) {
 				new(repointWorkers(w.Settings, w.File.LoadBalancer, cp.All.Workers)): c.repoint,
 			} {
 				if reason, err := s.Skip(t.Context()); err != nil || (reason == "") != runs {
-					t.Errorf("%s: got %q, %v", s.ID, reason, err)
+					t.Errorf("got %q, %v, but want the step to run: %t", reason, err, runs)
 				}
 			}
 		})

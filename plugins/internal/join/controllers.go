@@ -54,8 +54,9 @@ func detailJoin(ctx context.Context, cp *controlplane.Scope, hosts []*controlpla
 			lines = append(lines, m.Name()+": start k0s")
 			continue
 		}
-		detail, err := m.DetailConfig(ctx, k0sconfig.ForNew(cp, m), "write k0s.yaml, install and start k0s, wait until it's an etcd "+
-			"voter and its API server is ready")
+		detail, err := m.DetailConfig(ctx, k0sconfig.ForNew(cp, m),
+			"write k0s.yaml, install and start k0s, wait until it's an etcd "+
+				"voter and its API server is ready")
 		if err != nil {
 			return nil, err
 		}
@@ -64,8 +65,8 @@ func detailJoin(ctx context.Context, cp *controlplane.Scope, hosts []*controlpla
 	return lines, nil
 }
 
-// joinControllers adds the controllers one after another, because etcd allows only one learner at a time. To save time, it starts
-// a host as soon as the previous one is a voter, before that one's API server is ready.
+// joinControllers adds the controllers one after another, because etcd allows only one learner at a time. To save time,
+// it starts a host as soon as the previous one is a voter, before that one's API server is ready.
 func joinControllers(ctx context.Context, cp *controlplane.Scope, hosts, mayReset []*controlplane.Controller) error {
 	if members, err := cp.EtcdMembers(ctx); err == nil && len(members) == 1 && cp.Existed() &&
 		k0s.JoinsAsVoter(cp.Version()) {
@@ -148,7 +149,8 @@ func moveJoinData(ctx context.Context, cp *controlplane.Scope, m *controlplane.C
 
 // stopNewcomers returns the hosts that join as new members, and so need a token. It stops k0s on them, and removes
 // their old etcd members that have no data.
-func stopNewcomers(ctx context.Context, cp *controlplane.Scope, hosts []*controlplane.Controller) ([]*controlplane.Controller, error) {
+func stopNewcomers(ctx context.Context, cp *controlplane.Scope,
+	hosts []*controlplane.Controller) ([]*controlplane.Controller, error) {
 	var newcomers []*controlplane.Controller
 	for _, m := range hosts {
 		joined, err := stopUnlessJoined(ctx, cp, m)
@@ -202,7 +204,8 @@ func removeIdle(ctx context.Context, cp *controlplane.Scope, m *controlplane.Con
 }
 
 // changeMember sends a request about a member to the seed's etcd.
-func changeMember(ctx context.Context, cp *controlplane.Scope, request func(controlplane.Etcd, context.Context, etcd.Member) error,
+func changeMember(ctx context.Context, cp *controlplane.Scope,
+	request func(controlplane.Etcd, context.Context, etcd.Member) error,
 	member etcd.Member) error {
 	client, err := cp.Etcd(ctx)
 	if err != nil {

@@ -75,7 +75,8 @@ func awaitReady(ctx context.Context, cp *controlplane.Scope, m *controlplane.Con
 }
 
 // install writes the host's k0s.yaml and installs the k0s service. It can also finish an interrupted installation.
-func install(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller, tokenFile string, flags []string) error {
+func install(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller, tokenFile string,
+	flags []string) error {
 	if err := m.WriteConfig(ctx, k0sconfig.ForNew(cp, m)); err != nil {
 		return err
 	}

@@ -139,10 +139,8 @@ func checkUnused(ctx context.Context, from machine.Conn, address netip.Addr, por
 }
 
 // AssignAddress makes keepalived assign the virtual address to one load balancer, and to another one if that fails.
-func AssignAddress(title string, lb *LoadBalancer) step.Step {
+func AssignAddress(lb *LoadBalancer) step.Step {
 	return step.Step{
-		ID:    "assign-address",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			plan, reason, err := lb.planAddress(ctx)
 			if err != nil || reason != "" {

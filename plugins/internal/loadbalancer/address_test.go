@@ -72,7 +72,7 @@ func TestCheckVirtualAddress(t *testing.T) {
 func TestDryRunShowsKeepalivedsConfigurationWithoutThePassword(t *testing.T) {
 	w := twoBalancers(t, "10.10.4.100")
 	w.Hosts["10.10.4.11"].Files[keepalived.IncludedPath] = "authentication {\n  auth_type PASS\n  auth_pass hunter2\n}\n"
-	lines, err := AssignAddress("", balanced(t, w)).Detail(t.Context())
+	lines, err := AssignAddress(balanced(t, w)).Detail(t.Context())
 	text := strings.Join(lines, "\n")
 	if err != nil || strings.Count(text, "\n+vrrp_instance kubectl_ha {\n") != 2 || !strings.Contains(text, "\n-  auth_pass ***\n") {
 		t.Errorf("got %v,\n%s", err, text)
@@ -91,7 +91,7 @@ func TestVRRPIsTestedFirst(t *testing.T) {
 			return "", nil
 		}
 	}
-	err := AssignAddress("", balanced(t, w)).Run(t.Context())
+	err := AssignAddress(balanced(t, w)).Run(t.Context())
 	if err == nil || !strings.Contains(err.Error(), "don't receive each other's VRRP packets") {
 		t.Errorf("got %v", err)
 	}

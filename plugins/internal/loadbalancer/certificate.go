@@ -48,10 +48,8 @@ type Issuer func(ctx context.Context) (ca, client []byte, err error)
 
 // IssueCertificate issues the client certificate that HAProxy needs to request /readyz from API servers, and makes its
 // health checks use it. The servers are those that HAProxy has at this point.
-func IssueCertificate(title string, lb *LoadBalancer, issue Issuer, servers Servers) step.Step {
+func IssueCertificate(lb *LoadBalancer, issue Issuer, servers Servers) step.Step {
 	return lb.onHosts(step.Step{
-		ID:    "issue-certificate",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if lb.Config.Check != config.CheckReadyz {
 				return "the cluster file sets check: " + string(lb.Config.Check), nil

@@ -40,7 +40,7 @@ func TestPartlyWrittenCertificateIsInvalid(t *testing.T) {
 		lb.Files["/etc/kubectl-ha/client.pem"] = machinetest.ClientCertificate(t, 365)
 		lb.Fail["write /etc/kubectl-ha/"+cutOff] = machinetest.ErrBroken
 		balancer := balanced(t, w)
-		if err := IssueCertificate("", balancer, issue(t), fixed(true)).Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
+		if err := IssueCertificate(balancer, issue(t), fixed(true)).Run(t.Context()); !errors.Is(err, machinetest.ErrBroken) {
 			t.Fatal(err)
 		}
 		h := balanced(t, w).Hosts[0]
@@ -64,7 +64,7 @@ func TestInterruptedRenewalStillReloadsHAProxy(t *testing.T) {
 			if balancer.Hosts[0].checkCertificate(identity(t).HasCA); !balancer.Hosts[0].needsCertificate() {
 				t.Fatal("the certificate isn't renewed")
 			}
-			if err := IssueCertificate("", balancer, issue(t), fixed(true, server("cp1", "10.10.0.2"))).Run(t.Context()); err == nil {
+			if err := IssueCertificate(balancer, issue(t), fixed(true, server("cp1", "10.10.0.2"))).Run(t.Context()); err == nil {
 				t.Fatal("want an error, because this HAProxy can't be reloaded")
 			}
 			mark, renewed := "write /etc/haproxy/haproxy.cfg.kubectl-ha-unconfirmed", "write /etc/kubectl-ha/client.pem"

@@ -28,11 +28,9 @@ func With(servers Servers, more ...haproxy.BackendServer) Servers {
 
 // Configure sets the backend servers of every HAProxy. The function before returns the servers that earlier steps
 // configure, or is nil if none does. It only matters in a dry run.
-func Configure(id, title string, lb *LoadBalancer, servers, before Servers) step.Step {
+func Configure(lb *LoadBalancer, servers, before Servers) step.Step {
 	return lb.onHosts(step.Step{
-		ID:    id,
-		Title: title,
-		Skip:  func(ctx context.Context) (string, error) { return lb.upToDate(ctx, servers) },
+		Skip: func(ctx context.Context) (string, error) { return lb.upToDate(ctx, servers) },
 		Detail: func(ctx context.Context) ([]string, error) {
 			if before == nil {
 				return lb.detail(ctx, servers)

@@ -68,13 +68,11 @@ func (lb *LoadBalancer) detailEach(what string) func(context.Context) ([]string,
 	}
 }
 
-func (k haProxy) Drain(title string, t Target) step.Step {
+func (k haProxy) Drain(t Target) step.Step {
 	lb := k.lb
 	var mu sync.Mutex
 	var drained []*HAProxyMachine // where this run drained the controller
 	return step.Step{
-		ID:     drainID,
-		Title:  title,
 		Skip:   lb.skipUnless(t, "already drained", haproxy.Ready),
 		Detail: lb.detailEach("drain " + t.Name),
 		Run: func(ctx context.Context) error {
@@ -149,10 +147,8 @@ const quietTimeout = 15 * time.Second
 
 // AwaitQuiet waits until clients have finished connecting to a drained controller. If a failed load balancer has
 // returned in the meantime, it still sends clients there, and the error is a cli.RefusedError.
-func AwaitQuiet(title string, lb *LoadBalancer, t Target) step.Step {
+func AwaitQuiet(lb *LoadBalancer, t Target) step.Step {
 	return lb.onHosts(step.Step{
-		ID:       "await-quiet",
-		Title:    title,
 		ReadOnly: true,
 		Skip: func(ctx context.Context) (string, error) {
 			busy, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
@@ -230,10 +226,8 @@ func (lb *LoadBalancer) AwaitDrained(ctx context.Context, t Target, wait time.Du
 //
 // It doesn't wait on a standby. If that had the virtual address before, it still has connections that their clients can
 // no longer close.
-func Disconnect(title string, lb *LoadBalancer, t Target, wait time.Duration) step.Step {
+func Disconnect(lb *LoadBalancer, t Target, wait time.Duration) step.Step {
 	return lb.onHosts(step.Step{
-		ID:     "close-connections",
-		Title:  title,
 		Skip:   lb.skipUnless(t, "none left", haproxy.Ready, haproxy.Drain),
 		Detail: lb.detailEach("close the remaining connections to " + t.Name),
 		Run: func(ctx context.Context) error {

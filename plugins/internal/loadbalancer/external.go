@@ -31,7 +31,7 @@ func (k external) change(ctx context.Context, verb string, servers []haproxy.Bac
 }
 
 // Add also waits until the load balancer forwards every port to the servers.
-func (k external) Add(id, title string, servers, _ Servers) step.Step {
+func (k external) Add(servers, _ Servers) step.Step {
 	cp, lb := k.cp, k.lb
 	// missing returns the servers that the load balancer doesn't forward to. Only the active ones are running.
 	missing := func(ctx context.Context) (all, active []haproxy.BackendServer) {
@@ -49,8 +49,6 @@ func (k external) Add(id, title string, servers, _ Servers) step.Step {
 		return all, active
 	}
 	return step.Step{
-		ID:    id,
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if _, active := missing(ctx); len(active) > 0 {
 				return "", ctx.Err()
@@ -106,12 +104,10 @@ func awaitForwarding(ctx context.Context, cp *controlplane.Scope, servers []hapr
 	})
 }
 
-func (k external) Drain(title string, t Target) step.Step {
+func (k external) Drain(t Target) step.Step {
 	cp, lb := k.cp, k.lb
 	began := false
 	return step.Step{
-		ID:    drainID,
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			switch {
 			case len(t.Servers) == 0:
@@ -175,10 +171,8 @@ func awaitDrained(ctx context.Context, cp *controlplane.Scope, t Target) error {
 	return err
 }
 
-func (k external) Remove(title string, t Target, _ Servers) step.Step {
+func (k external) Remove(t Target, _ Servers) step.Step {
 	return step.Step{
-		ID:    removeID,
-		Title: title,
 		Skip: func(context.Context) (string, error) {
 			if len(t.Servers) == 0 {
 				return "already removed", nil

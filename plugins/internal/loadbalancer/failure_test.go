@@ -72,7 +72,7 @@ func TestFailedLoadBalancerReturns(t *testing.T) {
 	lb := New(w.Settings, w.File.LoadBalancer)
 	lb.Inspect(t.Context(), w.Connect)
 	lb.FindDown(t.Context())
-	wait := AwaitQuiet("", lb, Target{Name: "cp1"})
+	wait := AwaitQuiet(lb, Target{Name: "cp1"})
 	if err := wait.Run(t.Context()); err != nil {
 		t.Errorf("while it's down: got %v", err)
 	}

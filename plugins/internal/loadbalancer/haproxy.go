@@ -18,12 +18,12 @@ type haProxy struct {
 	cp *controlplane.Scope
 }
 
-func (k haProxy) Add(id, title string, servers, before Servers) step.Step {
-	return Configure(id, title, k.lb, servers, before)
+func (k haProxy) Add(servers, before Servers) step.Step {
+	return Configure(k.lb, servers, before)
 }
 
-func (k haProxy) Remove(title string, _ Target, remaining Servers) step.Step {
-	return Configure(removeID, title, k.lb, remaining, nil)
+func (k haProxy) Remove(_ Target, remaining Servers) step.Step {
+	return Configure(k.lb, remaining, nil)
 }
 
 // pause tries again and again to drain the controller. The only other one may just have restarted, and not have passed
@@ -31,10 +31,10 @@ func (k haProxy) Remove(title string, _ Target, remaining Servers) step.Step {
 func (k haProxy) pause(m *controlplane.Controller) (run, undo action) {
 	lb, t := k.lb, targetOf(m)
 	run = func(ctx context.Context) error {
-		if err := lb.Await(ctx, "HAProxy can drain "+t.Name, k.Drain("", t).Run); err != nil {
+		if err := lb.Await(ctx, "HAProxy can drain "+t.Name, k.Drain(t).Run); err != nil {
 			return err
 		}
-		return AwaitQuiet("", lb, t).Run(ctx)
+		return AwaitQuiet(lb, t).Run(ctx)
 	}
 	return run, func(ctx context.Context) error {
 		return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.undrain(ctx, h, t) })

@@ -178,10 +178,8 @@ func (lb *LoadBalancer) denied(ctx context.Context, h *HAProxyMachine) []permiss
 }
 
 // AllowHAProxy allows HAProxy's connections in SELinux, firewalld and ufw.
-func AllowHAProxy(title string, lb *LoadBalancer) step.Step {
+func AllowHAProxy(lb *LoadBalancer) step.Step {
 	return lb.onHosts(step.Step{
-		ID:    "allow-haproxy",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			denied, err := lb.any(ctx, func(ctx context.Context, h *HAProxyMachine) (bool, error) {
 				return len(lb.denied(ctx, h)) > 0, nil

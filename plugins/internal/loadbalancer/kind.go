@@ -13,12 +13,12 @@ import (
 // Kind is everything that depends on what's in front of the controllers. LoadBalancer.For chooses one.
 type Kind interface {
 	// Add makes the load balancer forward connections to the active servers. For before, see Configure.
-	Add(id, title string, servers, before Servers) step.Step
+	Add(servers, before Servers) step.Step
 	// Drain stops new connections to a controller that leaves. If no other controller would receive them, the error is
 	// a cli.RefusedError.
-	Drain(title string, t Target) step.Step
+	Drain(t Target) step.Step
 	// Remove removes a controller from the load balancer.
-	Remove(title string, t Target, remaining Servers) step.Step
+	Remove(t Target, remaining Servers) step.Step
 
 	// pause returns the Run and Undo functions for LoadBalancer.Pause.
 	pause(m *controlplane.Controller) (run, undo action)
@@ -45,12 +45,6 @@ type Kind interface {
 type Check = func(context.Context) (string, error)
 
 func outcome(row health.Row) (string, error) { return row.Summary, row.Err() }
-
-// The IDs of steps are the same for all kinds.
-const (
-	drainID  = "drain-load-balancer"
-	removeID = "remove-from-load-balancer"
-)
 
 type action = func(context.Context) error
 
@@ -89,12 +83,12 @@ func (lb *LoadBalancer) For(cp *controlplane.Scope) *LoadBalancer {
 // keep traffic away from it.
 //
 // If it's the only controller, or if kubectl-ha can't change the load balancer, both do nothing.
-func (lb *LoadBalancer) Pause(title string, cp *controlplane.Scope, m *controlplane.Controller) step.Step {
+func (lb *LoadBalancer) Pause(cp *controlplane.Scope, m *controlplane.Controller) step.Step {
 	run, undo := lb.pause(m)
 	if members, _ := cp.MemberServers(); len(members) == 1 {
 		run, undo = nothing, nothing
 	}
-	return step.Step{ID: "pause-traffic", Title: title, Run: run, Undo: func(ctx context.Context) error {
+	return step.Step{Title: "draining its traffic", Run: run, Undo: func(ctx context.Context) error {
 		ctx, cancel := lb.WithTimeout(ctx)
 		defer cancel()
 		return undo(ctx)

@@ -121,7 +121,7 @@ func TestAllowHAProxyOnlyAllowsWhatIsMissing(t *testing.T) {
 			lb.Fail["run "+o.check.String()] = machinetest.ErrBroken
 		}
 	}
-	s := AllowHAProxy("", balanced(t, w))
+	s := AllowHAProxy(balanced(t, w))
 	if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 		t.Errorf("got %q, %v", reason, err)
 	}

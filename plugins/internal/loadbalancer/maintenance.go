@@ -15,7 +15,7 @@ import (
 // Resume sends traffic to a controller again that an earlier run has paused. Meanwhile, the syncer may have disabled its
 // backend servers.
 func (lb *LoadBalancer) Resume(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller) error {
-	if err := lb.Pause("", cp, m).Undo(ctx); err != nil {
+	if err := lb.Pause(cp, m).Undo(ctx); err != nil {
 		return err
 	}
 	return lb.configure(ctx, cp.MemberServers)

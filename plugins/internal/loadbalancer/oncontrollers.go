@@ -72,11 +72,9 @@ type onControllers struct{ floating }
 
 // Add waits until a controller has the address. keepalived or kube-vip may only assign it once k0s is running.
 // Controllers join without it, but workers and clients need it.
-func (k onControllers) Add(id, _ string, servers, _ Servers) step.Step {
+func (k onControllers) Add(servers, _ Servers) step.Step {
 	cp, lb := k.cp, k.lb
 	return step.Step{
-		ID:    id,
-		Title: "Wait for the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
 			list, _ := servers()
 			switch {
@@ -127,12 +125,10 @@ func awaitResponse(ctx context.Context, cp *controlplane.Scope, holder string) e
 
 // Drain stops keepalived on a controller that leaves, if it can assign the address there. Otherwise, the address could
 // stay there, or come back later, although k0s no longer runs. kube-vip needs no such step, because it ends with k0s.
-func (k onControllers) Drain(_ string, t Target) step.Step {
+func (k onControllers) Drain(t Target) step.Step {
 	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	stopped := false
 	return step.Step{
-		ID:    drainID,
-		Title: "Move the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
 			if m == nil {
 				return "the host is unreachable", nil
@@ -204,11 +200,9 @@ func keepalivedAssigns(ctx context.Context, m *controlplane.Controller, address 
 
 // Remove removes the address from a controller that has left, if it's still there. That happens if what assigned it was
 // killed.
-func (k onControllers) Remove(_ string, t Target, _ Servers) step.Step {
+func (k onControllers) Remove(t Target, _ Servers) step.Step {
 	cp, lb, m := k.cp, k.lb, leaving(k.cp, t)
 	return step.Step{
-		ID:    removeID,
-		Title: "Release the virtual address",
 		Skip: func(ctx context.Context) (string, error) {
 			if m == nil || len(Holders(ctx, cp, []*controlplane.Controller{m})) > 0 {
 				return "", nil
@@ -296,7 +290,8 @@ func observeHolders(ctx context.Context, cp *controlplane.Scope) *health.Virtual
 }
 
 // Holders returns those of the given controllers that have the load balancer's address now.
-func Holders(ctx context.Context, cp *controlplane.Scope, controllers []*controlplane.Controller) []*controlplane.Controller {
+func Holders(ctx context.Context, cp *controlplane.Scope,
+	controllers []*controlplane.Controller) []*controlplane.Controller {
 	has := make([]bool, len(controllers))
 	_ = host.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
 		addresses, err := machine.Resolve(ctx, m.Conn, cp.File.LoadBalancer.Address)

@@ -99,7 +99,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
 			cp = leavingScope(t, w, cp.Controllers()[0])
-			s := kindOf(t, cp).Drain("", Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
+			s := kindOf(t, cp).Drain(Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
 			if err != nil || (reason == "") != (c.want != "") {

@@ -32,7 +32,7 @@ func LoadedConfig(ctx context.Context, conn machine.Conn) (string, error) {
 }
 
 // ReleaseAddress removes keepalived's configuration for the virtual address. The user's own instances keep running.
-func ReleaseAddress(title string, lb *LoadBalancer) step.Step {
+func ReleaseAddress(lb *LoadBalancer) step.Step {
 	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
 		Hosts: lb.Hosts,
 		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
@@ -41,12 +41,12 @@ func ReleaseAddress(title string, lb *LoadBalancer) step.Step {
 			return machine.Removals(found), err
 		},
 		Run: func(ctx context.Context, h *HAProxyMachine) error { return h.Conn.Script(ctx, keepalived.Remove()) },
-	}.Step("release-address", title, lb.Settings))
+	}.Step(lb.Settings))
 }
 
 // RemoveBlock removes the managed block from HAProxy's file, and restores the sections that it has replaced. If HAProxy
 // serves nothing else, it shuts it down.
-func RemoveBlock(title string, lb *LoadBalancer) step.Step {
+func RemoveBlock(lb *LoadBalancer) step.Step {
 	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
 		Hosts: machine.Filter(lb.Hosts, (*HAProxyMachine).installed),
 		Due: func(ctx context.Context, h *HAProxyMachine) ([]string, error) {
@@ -81,7 +81,7 @@ func RemoveBlock(title string, lb *LoadBalancer) step.Step {
 			}
 			return client.RemoveBlock(ctx, h.shutDown)
 		},
-	}.Step("remove-block", title, lb.Settings))
+	}.Step(lb.Settings))
 }
 
 // shutDown stops and disables HAProxy, and closes its ports in ufw. In firewalld, our rules look like the user's.
@@ -97,7 +97,7 @@ func (h *HAProxyMachine) shutDown(ctx context.Context) error {
 }
 
 // RemoveFiles removes the folder with the certificate of HAProxy's health checks, and the log of reboots.
-func RemoveFiles(title string, lb *LoadBalancer) step.Step {
+func RemoveFiles(lb *LoadBalancer) step.Step {
 	files := []string{machine.RunLog, path.Dir(haproxy.DefaultCAFile)}
 	return lb.onHosts(machine.Cleanup[*HAProxyMachine]{
 		Hosts: lb.Hosts,
@@ -109,5 +109,5 @@ func RemoveFiles(title string, lb *LoadBalancer) step.Step {
 			_, err := h.Conn.Output(ctx, shell.Remove(files...), nil)
 			return err
 		},
-	}.Step("remove-certificate", title, lb.Settings))
+	}.Step(lb.Settings))
 }

@@ -22,14 +22,14 @@ type unmanaged struct {
 
 const noHAProxy = "there's no HAProxy host"
 
-func skipped(id, title string) step.Step {
-	return step.Step{ID: id, Title: title, Run: nothing}.SkipIf(func() string { return noHAProxy })
+func skipped() step.Step {
+	return step.Step{Run: nothing}.SkipIf(func() string { return noHAProxy })
 }
 
-func (unmanaged) Add(id, title string, _, _ Servers) step.Step       { return skipped(id, title) }
-func (unmanaged) Drain(title string, _ Target) step.Step             { return skipped(drainID, title) }
-func (unmanaged) Remove(title string, _ Target, _ Servers) step.Step { return skipped(removeID, title) }
-func (unmanaged) pause(*controlplane.Controller) (run, undo action)  { return nothing, nothing }
+func (unmanaged) Add(_, _ Servers) step.Step                        { return skipped() }
+func (unmanaged) Drain(_ Target) step.Step                          { return skipped() }
+func (unmanaged) Remove(_ Target, _ Servers) step.Step              { return skipped() }
+func (unmanaged) pause(*controlplane.Controller) (run, undo action) { return nothing, nothing }
 
 func (unmanaged) RestartEffect() string {
 	return "A few requests can fail, because the command can't drain them."

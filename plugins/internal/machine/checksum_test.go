@@ -76,7 +76,7 @@ func TestAPinnedChecksumAppliesToEverySource(t *testing.T) {
 			wants := config.K0s{Version: pinnedVersion, SHA256: map[string]string{"amd64": pin}}
 			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, donors, wants, pinnedVersion)
 			if len(problems) == 0 {
-				problems = []error{machine.InstallK0s("", w.Settings, r).Run(t.Context())}
+				problems = []error{machine.InstallK0s(w.Settings, r).Run(t.Context())}
 			}
 			if got := fmt.Sprint(problems, conn.Did()); !strings.Contains(got, c.want) {
 				t.Errorf("got %s", got)
@@ -92,7 +92,7 @@ func TestAMirrorWithoutAChecksumGetsAWarning(t *testing.T) {
 	w := machinetest.New(t, machinetest.ClusterFile)
 	w.File.Cluster.Hosts[0].K0sDownloadURL = "https://mirror.example/k0s"
 	r, _ := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines()[:1], nil, w.File.Cluster.K0s, "")
-	s := machine.InstallK0s("", w.Settings, r)
+	s := machine.InstallK0s(w.Settings, r)
 	lines, _ := s.Detail(t.Context())
 	_ = s.Run(t.Context()) // the host doesn't report a version
 	for _, text := range []string{fmt.Sprint(lines), w.Said()} {

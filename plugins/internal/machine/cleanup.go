@@ -31,7 +31,7 @@ type Cleanup[H Host] struct {
 }
 
 // Step returns the step that cleans up all hosts in parallel.
-func (c Cleanup[H]) Step(id, title string, s *Settings) step.Step {
+func (c Cleanup[H]) Step(s *Settings) step.Step {
 	due := func(ctx context.Context) (hosts []H, lines []string, err error) {
 		actions := make([][]string, len(c.Hosts))
 		err = Each(ctx, c.Hosts, s.Parallel, func(ctx context.Context, h H) (err error) {
@@ -50,8 +50,6 @@ func (c Cleanup[H]) Step(id, title string, s *Settings) step.Step {
 		return hosts, lines, err
 	}
 	return step.Step{
-		ID:    id,
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if hosts, _, err := due(ctx); err != nil || len(hosts) > 0 {
 				return "", err

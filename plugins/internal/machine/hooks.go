@@ -17,7 +17,7 @@ import (
 const pendingHooks = "/etc/k0s/kubectl-ha.hooks"
 
 // RunHooks runs the commands that the cluster file has for new hosts. The stage is "before" or "after".
-func RunHooks(title string, s *Settings, hosts []*Machine, stage string) step.Step {
+func RunHooks(s *Settings, hosts []*Machine, stage string) step.Step {
 	due := func() []*Machine {
 		var list []*Machine
 		for _, m := range Working(hosts) {
@@ -28,9 +28,7 @@ func RunHooks(title string, s *Settings, hosts []*Machine, stage string) step.St
 		return list
 	}
 	return step.Step{
-		ID:    "hooks-" + stage,
-		Title: title,
-		Skip:  step.SkipIfNone(due, "no new host has hooks"),
+		Skip: step.SkipIfNone(due, "no new host has hooks"),
 		Detail: func(context.Context) ([]string, error) {
 			var lines []string
 			for _, m := range due() {

@@ -305,7 +305,9 @@ func ServingCertificate(ctx context.Context, from Conn, to string) (certificate 
 // SignedBy reports whether a certificate is from one of the CAs in a PEM file, even if it has expired.
 func SignedBy(certificate *x509.Certificate, ca []byte) bool {
 	authorities, _ := cert.ParseCertsPEM(ca) // an invalid file has none
-	return slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool { return certificate.CheckSignatureFrom(ca) == nil })
+	return slices.ContainsFunc(authorities, func(ca *x509.Certificate) bool {
+		return certificate.CheckSignatureFrom(ca) == nil
+	})
 }
 
 func handshake(ctx context.Context, from Conn, to string) (*x509.Certificate, error) {

@@ -17,13 +17,11 @@ import (
 )
 
 // Prepare copies the files of new hosts. It also sets the hostname of new controllers, if others have the same one.
-func Prepare(title string, s *Settings, hosts []*Machine) step.Step {
+func Prepare(s *Settings, hosts []*Machine) step.Step {
 	changing := func() []*Machine {
 		return slices.DeleteFunc(FilterNew(hosts), func(m *Machine) bool { return !m.rename() && len(m.Entry.Files) == 0 })
 	}
 	return step.Step{
-		ID:     "prepare",
-		Title:  title,
 		Skip:   step.SkipIfNone(changing, "no new host needs it"),
 		Detail: func(context.Context) ([]string, error) { return detailPrepare(changing()) },
 		Run: func(ctx context.Context) error {

@@ -236,10 +236,8 @@ done`, paths), nil)
 }
 
 // InstallK0s installs the k0s binary on new hosts.
-func InstallK0s(title string, s *Settings, r *Release) step.Step {
+func InstallK0s(s *Settings, r *Release) step.Step {
 	return step.Step{
-		ID:     "install-k0s",
-		Title:  title,
 		Skip:   step.SkipIfNone(r.lacking, "already installed"),
 		Detail: r.detail,
 		Run:    func(ctx context.Context) error { return r.install(ctx, s) },

@@ -64,10 +64,8 @@ func (m *Machine) CheckInstallation() error {
 
 // Reset deletes k0s's data and configuration from the hosts, so that they can join a cluster again. It leaves the paths
 // in keep.
-func Reset(title string, s *Settings, hosts []*Machine, keep ...string) step.Step {
+func Reset(s *Settings, hosts []*Machine, keep ...string) step.Step {
 	return step.Step{
-		ID:    "reset",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			for _, m := range hosts {
 				if m.Facts.K0sPath == "" {

@@ -42,7 +42,7 @@ func TestPrepare(t *testing.T) {
 	w.Hosts["10.10.0.2"].State.Hostname, w.Hosts["10.10.2.2"].State.Hostname = "debian", "debian" // k0s needs different ones
 	hosts := w.Machines()
 	machine.FindNamesakes(hosts)
-	s := machine.Prepare("", w.Settings, hosts)
+	s := machine.Prepare(w.Settings, hosts)
 
 	lines, err := s.Detail(t.Context())
 	want := "root@10.10.0.2:22: hostname CP-1\ncp-1: file /etc/motd\ncp-1: file /var/lib/k0s/images/a.tar\n" +
@@ -120,12 +120,12 @@ func TestNextRunRunsPendingHooks(t *testing.T) {
 			c.prepare(w)
 			hosts := w.Machines()
 			for stage, want := range map[string]bool{"before": c.before, "after": c.after} {
-				reason, err := machine.RunHooks("", w.Settings, hosts, stage).Skip(t.Context())
+				reason, err := machine.RunHooks(w.Settings, hosts, stage).Skip(t.Context())
 				if err != nil || (reason == "") != want {
 					t.Errorf("%s: skip reason %q, %v", stage, reason, err)
 				}
 			}
-			if err := machine.RunHooks("", w.Settings, hosts, "after").Run(t.Context()); err != nil {
+			if err := machine.RunHooks(w.Settings, hosts, "after").Run(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			did := w.Hosts["10.10.0.2"].Did()
@@ -169,7 +169,7 @@ func TestLeftoverSecretsAreCleanedUp(t *testing.T) {
 		}
 		return status(command)
 	}
-	step := machine.ClearTokens("", w.Settings, w.Machines())
+	step := machine.ClearTokens(w.Settings, w.Machines())
 	if reason, err := step.Skip(t.Context()); reason != "" || err != nil {
 		t.Errorf("skipped: %q, %v", reason, err)
 	}
@@ -270,7 +270,7 @@ func TestInstallK0s(t *testing.T) {
 	}
 	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, w.Machines(), nil, w.File.Cluster.K0s, "")
 	machinetest.ExpectProblems(t, problems)
-	s := machine.InstallK0s("", w.Settings, r)
+	s := machine.InstallK0s(w.Settings, r)
 	if err := s.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -318,7 +318,7 @@ func TestInstallPath(t *testing.T) {
 			hosts := w.Machines()[:1]
 			r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, nil, w.File.Cluster.K0s, "")
 			machinetest.ExpectProblems(t, problems)
-			if err := machine.InstallK0s("", w.Settings, r).Run(t.Context()); err != nil {
+			if err := machine.InstallK0s(w.Settings, r).Run(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if did := h.Did(); (did != "") != (c.want != "") || !strings.Contains(did, c.want) {
@@ -351,7 +351,7 @@ func TestNewHostsCopyK0sFromAMember(t *testing.T) {
 	donors := []machine.Donor{{Machine: hosts[0], Version: version}, {Machine: hosts[1], Version: version}}
 	r, problems := machine.ChooseRelease(t.Context(), http.DefaultClient, hosts, donors, w.File.Cluster.K0s, version)
 	machinetest.ExpectProblems(t, problems)
-	s := machine.InstallK0s("", w.Settings, r)
+	s := machine.InstallK0s(w.Settings, r)
 	lines, err := s.Detail(t.Context())
 	if err != nil || len(lines) != 2 || lines[0] != "cp3: copy /usr/bin/k0s from cp2" {
 		t.Errorf("got %q, %v", lines, err)
@@ -377,7 +377,7 @@ func TestResetOnlyDeletesTheNetworkPluginOfHostsWithPods(t *testing.T) {
 			}
 			return "", nil
 		}
-		err := machine.Reset("", w.Settings, []*machine.Machine{m}).Run(t.Context())
+		err := machine.Reset(w.Settings, []*machine.Machine{m}).Run(t.Context())
 		if did := h.Did(); err != nil || strings.Contains(did, "/etc/cni") != (m.Entry.Role != config.RoleController) {
 			t.Errorf("%s: got %v after:\n%s", m.Entry.Role, err, did)
 		}

@@ -9,10 +9,8 @@ import (
 )
 
 // ClearTokens invalidates the join tokens of interrupted runs, and overwrites their copies on the hosts.
-func ClearTokens(title string, s *Settings, hosts []*Machine) step.Step {
+func ClearTokens(s *Settings, hosts []*Machine) step.Step {
 	return step.Step{
-		ID:    "clear-tokens",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			var due atomic.Bool
 			err := Each(ctx, hosts, s.Parallel, func(ctx context.Context, m *Machine) error {

@@ -156,7 +156,8 @@ func (o *Controllers) observeK0s(ctx context.Context, m *observation, observeAPI
 // observeWorkloads returns what k0s deploys while the controller is its leader.
 func (m *controller) observeWorkloads(ctx context.Context) health.Workloads {
 	w := health.Workloads{Charts: k0s.Charts(m.Config)}
-	w.Static = m.Config != nil && len(m.Facts.K0sArgs) > 0 && !m.ServiceFlags().DynamicConfig() && m.ServiceFlags().InstallsCharts()
+	w.Static = m.Config != nil && len(m.Facts.K0sArgs) > 0 &&
+		!m.ServiceFlags().DynamicConfig() && m.ServiceFlags().InstallsCharts()
 	if m.ServiceFlags().Disables("applier-manager") {
 		return w
 	}

@@ -46,7 +46,9 @@ func (o *Controllers) locate(ctx context.Context, all []*observation) {
 		for _, h := range saved.Cluster.Controllers() {
 			address, err := netip.ParseAddr(h.Address())
 			// Otherwise, whoever can write the ConfigMap could make ha-eject remove a working controller's member.
-			inUse := slices.ContainsFunc(o.all, func(other *controller) bool { return isReachable(other) && other.Address == address })
+			inUse := slices.ContainsFunc(o.all, func(other *controller) bool {
+				return isReachable(other) && other.Address == address
+			})
 			if err == nil && !inUse && h.Conn.LeadsTo(m.Entry.Conn) {
 				m.Address, m.state.Address = address, address
 			}
@@ -88,7 +90,8 @@ func (m *observation) replaces(member etcd.Member) bool {
 
 // addUnlisted inspects a controller that isn't in the cluster file, unless Observe has done that.
 func (o *Controllers) addUnlisted(ctx context.Context, address netip.Addr) {
-	if !slices.ContainsFunc(o.all, func(m *controller) bool { return !m.listed && m.Entry.Conn.Address() == address.String() }) {
+	isHost := func(m *controller) bool { return !m.listed && m.Entry.Conn.Address() == address.String() }
+	if !slices.ContainsFunc(o.all, isHost) {
 		m := o.unlisted(address)
 		o.inspectUnlisted(ctx, m)
 		o.all = append(o.all, m)

@@ -128,10 +128,8 @@ func (e Entries) addedTo(data []byte) (edited, error) {
 }
 
 // Add returns the step that adds the entries to the cluster file.
-func (e Entries) Add(title string) step.Step {
+func (e Entries) Add() step.Step {
 	return step.Step{
-		ID:    "add-to-file",
-		Title: title,
 		Skip: func(context.Context) (string, error) {
 			if len(e.targets) == 0 { // then it may have no path either
 				return "already there", nil

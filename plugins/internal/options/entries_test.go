@@ -40,7 +40,7 @@ func changed(diff []string) string {
 func TestAddWritesMissingEntries(t *testing.T) {
 	o, _, entries := addHosts(t, "10.10.1.2", "10.10.5.2")
 	const entry = "{role: controller+worker, noTaints: true, ssh: {address: 10.10.5.2, user: root}}"
-	s := entries.Add("Add it")
+	s := entries.Add()
 	if reason, err := s.Skip(t.Context()); reason != "" || err != nil {
 		t.Errorf("got %q, %v", reason, err)
 	}
@@ -56,7 +56,7 @@ func TestAddWritesMissingEntries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if reason, err := kept.Add("Add it").Skip(t.Context()); reason != "disabled by --edit-file=false: add the entry for 10.10.5.2 yourself" || err != nil {
+	if reason, err := kept.Add().Skip(t.Context()); reason != "disabled by --edit-file=false: add the entry for 10.10.5.2 yourself" || err != nil {
 		t.Errorf("got %q, %v", reason, err)
 	}
 	// The user edits the file in the meantime.

@@ -102,7 +102,8 @@ func checkRunningConfig(cp *controlplane.Scope) []error {
 // or can't be updated.
 func checkCPLB(cp *controlplane.Scope) []error {
 	lb := cp.File.LoadBalancer
-	on := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.Config.CPLB() }) // after an interrupted join, it's off on some
+	// After an interrupted join, it's off on some controllers.
+	on := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool { return m.Config.CPLB() })
 	var problems []error
 	for _, m := range cp.Controllers() {
 		if m.New || m.Config == nil {

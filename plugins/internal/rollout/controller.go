@@ -21,8 +21,8 @@ const (
 	startTimeout = 2 * time.Minute  // k0s may be starting there
 )
 
-// ControllerHost returns a controller's steps in a rollout during which the others serve the clients. The caller adds the steps
-// for the load balancer and the Node.
+// ControllerHost returns a controller's steps in a rollout during which the others serve the clients. The caller
+// adds the steps for the load balancer and the Node.
 func ControllerHost(cp *controlplane.Scope, m *controlplane.Controller) Host {
 	return Host{
 		Name:     m.Name(),
@@ -37,7 +37,7 @@ func ControllerHost(cp *controlplane.Scope, m *controlplane.Controller) Host {
 func Restart(cp *controlplane.Scope, m *controlplane.Controller, stopTraffic, write step.Step) *Rollout {
 	r := RestartBroken(cp, m, write)
 	r.Host = ControllerHost(cp, m)
-	r.Host.StopTraffic = step.Step{Title: "draining its traffic", Run: stopTraffic.Run, Undo: stopTraffic.Undo}
+	r.Host.StopTraffic = stopTraffic
 	return r
 }
 
@@ -102,7 +102,9 @@ func RestartBroken(cp *controlplane.Scope, m *controlplane.Controller, write ste
 
 // otherVoters returns the voters in the file, except for one.
 func otherVoters(cp *controlplane.Scope, m *controlplane.Controller) []*controlplane.Controller {
-	return machine.Filter(cp.Controllers(), func(other *controlplane.Controller) bool { return other != m && cp.IsVoter(other) })
+	return machine.Filter(cp.Controllers(), func(other *controlplane.Controller) bool {
+		return other != m && cp.IsVoter(other)
+	})
 }
 
 // awaitOthers waits until the etcd members of all other controllers are healthy, and until ready succeeds for them, if
@@ -148,7 +150,8 @@ func runsEtcd(ctx context.Context, m *controlplane.Controller) bool {
 }
 
 // moveLeader makes sure that the controller isn't etcd's leader. It returns another healthy controller, or nil.
-func moveLeader(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller) (successor *controlplane.Controller, err error) {
+func moveLeader(ctx context.Context, cp *controlplane.Scope,
+	m *controlplane.Controller) (successor *controlplane.Controller, err error) {
 	s, _ := controlplane.Ask(ctx, cp.Settings, append(otherVoters(cp, m), m)) // only a member that responds takes over
 	own, _ := etcd.ByAddress(s.Members, m.Address)
 	to, found := etcd.Successor(s.State, own.ID)

@@ -15,7 +15,7 @@ import (
 )
 
 // DrainNode cordons and drains a Node. If pods prevent that, Detail already returns an error.
-func DrainNode(title string, cp *controlplane.Scope, name string, options node.Options) step.Step {
+func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.Step {
 	drainer := func(ctx context.Context) (*node.Drainer, error) {
 		k, err := cp.API(ctx)
 		if err != nil {
@@ -24,8 +24,7 @@ func DrainNode(title string, cp *controlplane.Scope, name string, options node.O
 		return &node.Drainer{Client: k.Client, Name: name, Options: options, Observe: cp.Report.Host(name).Update}, nil
 	}
 	return step.Step{
-		ID:    "drain-node",
-		Title: title,
+		Title: "draining its Node",
 		Detail: func(ctx context.Context) ([]string, error) {
 			d, err := drainer(ctx)
 			if err != nil {
@@ -112,7 +111,7 @@ func newerThan(restart time.Time) func(heartbeat time.Time) bool {
 
 // DrainNodeIf returns a Host.Drain. Even if no drain is needed, an interrupted run may have cordoned the Node.
 func DrainNodeIf(needed bool, cp *controlplane.Scope, name string, options node.Options) step.Step {
-	drain := DrainNode("draining its Node", cp, name, options)
+	drain := DrainNode(cp, name, options)
 	if !needed {
 		return step.Step{Run: func(context.Context) error { return nil }, Undo: drain.Undo}
 	}

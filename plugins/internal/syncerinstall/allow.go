@@ -19,13 +19,9 @@ import (
 
 // Allow allows an installed syncer to send traffic to all controllers, and copies its image to the joining hosts. It
 // looks for the syncer's files on the hosts, because the cluster file may not mention the syncer.
-func Allow(
-	title string, cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, joining []*machine.Machine,
-) step.Step {
+func Allow(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, joining []*machine.Machine) step.Step {
 	a := allowance{cp: cp, lb: lb, joining: joining}
 	return step.Step{
-		ID:    "allow-syncer",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			c, err := a.changes(ctx)
 			if err != nil || len(c.lines) > 0 {

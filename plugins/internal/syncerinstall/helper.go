@@ -19,10 +19,8 @@ const helperPath = "/usr/local/lib/kubectl-ha/ha-lb-helper"
 
 // InstallHelper installs the syncer's helper and its policy on every load balancer, if the cluster file enables the
 // syncer. This has to happen before HAProxy's file changes, or else the syncer would undo that change.
-func InstallHelper(title string, s *Installation) step.Step {
+func InstallHelper(s *Installation) step.Step {
 	return step.Step{
-		ID:    "install-syncer-helper",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			if !s.lb.Config.Syncer.Enabled {
 				return notEnabled, nil

@@ -59,7 +59,7 @@ func policyOn(t *testing.T, h *machinetest.Conn) *lbhelper.Policy {
 
 func TestInstallHelper(t *testing.T) {
 	w := machinetest.New(t, syncerFile)
-	s := InstallHelper("", installation(t, w, nil))
+	s := InstallHelper(installation(t, w, nil))
 	h := w.Hosts["10.10.4.10"]
 	if err := s.Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -114,9 +114,9 @@ func TestInstallHelper(t *testing.T) {
 	})
 	t.Run("syncer isn't enabled", func(t *testing.T) {
 		i := installation(t, machinetest.New(t, machinetest.ClusterFile), nil)
-		for _, s := range []step.Step{InstallHelper("", i), Install("", i)} {
+		for n, s := range []step.Step{InstallHelper(i), Install(i)} {
 			if reason, err := s.Skip(t.Context()); err != nil || reason != notEnabled {
-				t.Errorf("%s: got %q, %v", s.ID, reason, err)
+				t.Errorf("step %d: got %q, %v", n, reason, err)
 			}
 		}
 	})
@@ -127,7 +127,7 @@ func TestAllow(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	h := w.Hosts["10.10.4.10"]
 	i := installation(t, w, nil)
-	s := Allow("", i.cp, i.lb, append(controlplane.Machines(i.cp.Controllers())[1:], i.hosts[3]))
+	s := Allow(i.cp, i.lb, append(controlplane.Machines(i.cp.Controllers())[1:], i.hosts[3]))
 	skip := func() string {
 		t.Helper()
 		reason, err := s.Skip(t.Context())

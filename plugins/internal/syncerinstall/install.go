@@ -80,11 +80,9 @@ func Check(ctx context.Context, from Release, cp *controlplane.Scope, lb *loadba
 
 // Install installs the syncer in the cluster and allows its SSH key on every load balancer, if the cluster file enables
 // the syncer.
-func Install(title string, s *Installation) step.Step {
+func Install(s *Installation) step.Step {
 	return step.Step{
-		ID:    "install-syncer",
-		Title: title,
-		Skip:  s.skip,
+		Skip: s.skip,
 		Detail: func(ctx context.Context) ([]string, error) {
 			c, err := s.changes(ctx)
 			if err != nil {

@@ -151,9 +151,9 @@ func TestDryRun(t *testing.T) {
 	_, i := syncerWorld(t, nil)
 	i.helpers["amd64"] = machine.File{Path: "ha-lb-helper", SHA256: "1"}
 	var all []string
-	for _, s := range []step.Step{InstallHelper("", i), Install("", i)} {
+	for n, s := range []step.Step{InstallHelper(i), Install(i)} {
 		if reason, err := s.Skip(t.Context()); reason != "" || err != nil {
-			t.Errorf("%s: got %q, %v", s.ID, reason, err)
+			t.Errorf("step %d: got %q, %v", n, reason, err)
 		}
 		lines, err := s.Detail(t.Context())
 		if err != nil {

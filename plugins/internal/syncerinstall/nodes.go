@@ -87,10 +87,8 @@ func label(ctx context.Context, cp *controlplane.Scope, hosts []*machine.Machine
 }
 
 // LabelNodes lets the pods of an installed syncer run on the controllers that have joined.
-func LabelNodes(title string, cp *controlplane.Scope) step.Step {
+func LabelNodes(cp *controlplane.Scope) step.Step {
 	return step.Step{
-		ID:    "label-nodes",
-		Title: title,
 		Skip: func(ctx context.Context) (string, error) {
 			k, err := cp.API(ctx)
 			if err != nil {

@@ -17,7 +17,7 @@ import (
 
 // Revoke removes the syncer's SSH key and its helper from the load balancers. It looks for the helper on the hosts,
 // because the cluster file may not mention the syncer. So the helper is the last thing that it removes.
-func Revoke(title string, lb *loadbalancer.LoadBalancer) step.Step {
+func Revoke(lb *loadbalancer.LoadBalancer) step.Step {
 	files := []string{sudoersPath, lbhelper.DefaultPolicyPath, path.Dir(helperPath)}
 	return machine.Cleanup[*loadbalancer.HAProxyMachine]{
 		Hosts: lb.Hosts,
@@ -35,7 +35,7 @@ func Revoke(title string, lb *loadbalancer.LoadBalancer) step.Step {
 			}
 			return err
 		},
-	}.Step("revoke-syncer", title, lb.Settings)
+	}.Step(lb.Settings)
 }
 
 // helperUsers prints the users that can run the helper: root, and the one in sudoersPath.

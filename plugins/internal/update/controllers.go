@@ -40,7 +40,7 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 				return err
 			}
 			for i, u := range updates {
-				restart := rollout.Restart(cp, u.Controller, lb.Pause("", cp, u.Controller), step.Step{})
+				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})
 				if a.Renew {
 					err = renewCustom(ctx, u.Controller, restart)
 				}

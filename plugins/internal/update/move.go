@@ -179,7 +179,7 @@ func (r *Updater) RemovePreviousAddresses(a plan.RemovePreviousAddresses) step.S
 		previous.Servers = append(previous.Servers, haproxy.BackendServer{Name: v.Name, Address: v.From})
 		lines = append(lines, fmt.Sprintf("remove %s (%s)", v.Name, v.From))
 	}
-	s := lb.Remove("", previous, r.cp.AllServers)
+	s := lb.Remove(previous, r.cp.AllServers)
 	s.Detail = fixed(lines) // the next step shows the result
 	return s.SkipIf(func() string {
 		if lb.Config.OnControllers {

@@ -54,7 +54,7 @@ func (r *Updater) CheckDrains(ctx context.Context, p plan.Plan) []error {
 	a, _ := plan.Find[plan.UpdateWorkers](p)
 	check := func(ctx context.Context, u *drift.Update) (err error) {
 		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && n.Ready {
-			_, err = rollout.DrainNode("", r.cp, n.Name, r.drain).Detail(ctx)
+			_, err = rollout.DrainNode(r.cp, n.Name, r.drain).Detail(ctx)
 		}
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -80,6 +81,10 @@ func adviceCases() []adviceCase {
 			s.addWorker(kube.Node{}, Host{Service: "active"})
 			s.Workers[0].Server = ""
 		}}, "ha-join", ""},
+		{situation{"HAProxy lacks a server during an update", HAProxyOutdated, func(s healthy) {
+			s.Controllers[0].Updating = true
+			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
+		}}, "ha-init", ""},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "ha-join", ""},

@@ -92,6 +92,9 @@ func (d *diagnosis) balancerRow() Row {
 		row.Findings = d.withoutExplained(row.Findings)
 	}
 	updating := d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)
+	updating = slices.DeleteFunc(updating, func(f Finding) bool { // an update needs all servers to restart a controller
+		return f.ID == Interrupted && firstCommand(f.Fix) == "ha-update"
+	})
 	if len(updating) > 0 || !d.Etcd.HasQuorum() { // their fixes also update HAProxy
 		row.Findings = row.Findings.Without(HAProxyOutdated)
 	}

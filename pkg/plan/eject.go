@@ -100,7 +100,7 @@ func (e *ejection) cleanUp() {
 	e.addIf(wipes && e.hasForgottenData(), KeepForgottenData{r})
 	e.addIf(wipes, ResetTarget{r})
 	e.addIf(e.state.Endpoint.Unicast, UpdatePeers{on(e.remaining)})
-	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r})
+	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r}, RecordRemoval{Removal: r})
 	e.addIf(r.Listed, RemoveFromFile{Removal: r})
 	e.add(DeleteTargetObjects{r, e.nodeDeletion(e.state, r)}, VerifyRemoval{Removal: r})
 	e.Last = true

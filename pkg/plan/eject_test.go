@@ -75,8 +75,8 @@ func ejectCases() map[string]ejectCase {
 			check(ControllerCanBeReset), check(BalancersCanDrain), check(SnapshotCanBeSaved), check(NodeCanBeDrained),
 			check(EntryCanBeRemoved), "snapshot", "announce-removal", "drain-load-balancer", "move-leader", "drain-node",
 			"await-quiet", "stop-controller(cp3)", "remove-member", "disable-controller(cp3)", "close-connections",
-			"remove-backups(cp3)", "reset(cp3)", "remove-from-load-balancer", "update-configmap", "remove-from-file",
-			"delete-objects", "verify-removal", "!stage 2", "!keep-data", "!save-address", "!update-peers",
+			"remove-backups(cp3)", "reset(cp3)", "remove-from-load-balancer", "update-configmap", "record-removal",
+			"remove-from-file", "delete-objects", "verify-removal", "!stage 2", "!keep-data", "!save-address", "!update-peers",
 		}},
 		"one of two leaves etcd first": {2, "cp2", single, nil, want{
 			"drain-node", "end-connections(cp2)", "remove-member", "stop-controller(cp2)", "disable-controller",

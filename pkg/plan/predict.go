@@ -90,7 +90,7 @@ func (p prediction) stop(c *controller) {
 
 // start starts k0s on a controller that has etcd data.
 func (p prediction) start(c *controller) {
-	c.Service, c.Running, c.Missing = "active", true, nil
+	c.Service, c.Running, c.Missing, c.AwaitsPeers = "active", true, nil, false
 	if _, responds := p.Etcd.Views[c.MemberID]; !responds {
 		if c.Stored == nil {
 			p.makeOnlyMember(c)
@@ -106,6 +106,17 @@ func (p prediction) start(c *controller) {
 	}
 	changeCheckpoint(c, func(checkpoint *k0s.Checkpoint) { checkpoint.Unchanged = false })
 	p.elect()
+	for i, other := range p.Controllers {
+		if p.awaits(other, c) {
+			p.start(&p.Controllers[i])
+		}
+	}
+}
+
+// awaits reports whether a controller's etcd runs, and only responds once a peer gives it a quorum.
+func (p prediction) awaits(c controller, peer *controller) bool {
+	return c.AwaitsPeers && c.Stored != nil && !p.Etcd.HasQuorum() && c.PeerAddress == c.Address &&
+		etcd.SameHistory(*c.Stored, p.Etcd.Views[peer.MemberID])
 }
 
 // memberFor returns the member that a controller has, or else a new one, at the controller's address.

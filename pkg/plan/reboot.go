@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -137,10 +138,22 @@ func inRebootOrder(servers Servers) Servers {
 	return slices.SortedStableFunc(slices.Values(servers), func(a, b Server) int { return order(a) - order(b) })
 }
 
+// Servers returns the servers in the middle of a run. The run has no locks while hosts boot, so another command may have
+// taken one out of service.
+func (g Reboot) Servers(s *health.Snapshot) Servers {
+	all := ServersOf(s, g.SkipDrain)
+	for i, server := range all {
+		if server.Mark == health.MaintenanceMark {
+			all[i].addProblem(errors.New("another command has taken it out of service for maintenance"))
+		}
+	}
+	return all
+}
+
 // NextBatch returns the first servers among the remaining hosts of the action. Servers that are already out of service
 // get their own batches. Until one host has proven that the user's command works, other batches only have one server.
 func (a RebootHosts) NextBatch(s *health.Snapshot, remaining []Host, proven bool) Servers {
-	all := ServersOf(s, a.Goal.SkipDrain)
+	all := a.Goal.Servers(s)
 	var batch Servers
 	for _, h := range remaining[:min(a.BatchSize, len(remaining))] {
 		server := all.Of(h)

@@ -143,6 +143,15 @@ func TestNextBatch(t *testing.T) {
 	}
 }
 
+func TestARebootLeavesAHostAloneThatWasTakenOutOfServiceMeanwhile(t *testing.T) {
+	for mark, leftAlone := range map[string]bool{health.MaintenanceMark: true, health.RebootMark: false} {
+		s := withServers(func(d draft) { d.markAs("w1", mark) }).state()
+		if w1 := (RebootHosts{BatchSize: 1}).NextBatch(s, []Host{{ID: "w1"}}, true)[0]; w1.Problem != nil != leftAlone {
+			t.Errorf("%s: got %v", mark, w1.Problem)
+		}
+	}
+}
+
 func TestOnlyTheSameRebootContinues(t *testing.T) {
 	for name, c := range map[string]struct {
 		request   string
@@ -213,6 +222,16 @@ func TestMaintenance(t *testing.T) {
 		"it was reset": withServers(func(d draft) { inMaintenance("w1")(d); d.Workers[0].Service = "absent" },
 			"incomplete: w1", "unmark", "!put-back"),
 	}.run(t, EndMaintenance{Host: "w1"})
+}
+
+func TestAStartedMemberGivesAWaitingOneItsQuorum(t *testing.T) {
+	d := healthyDraft(2, 0)
+	d.stop(1)
+	d.crash(2)
+	d.cp(2).AwaitsPeers = true
+	if s := After(d.Snapshot, StartControllers{one(*d.cp(1))}); !s.Controllers[0].Serving() || !s.Controllers[1].Serving() {
+		t.Errorf("got %v", summarize(s))
+	}
 }
 
 func TestEndMaintenanceUndoesStartMaintenance(t *testing.T) {

@@ -200,7 +200,7 @@ func TestInvalidReplacement(t *testing.T) {
 
 func TestRerunAfterTheLastChange(t *testing.T) {
 	w := newWorld(t)
-	w.start("cp3").mustExecute("remove-member", "delete-objects")
+	w.start("cp3").mustExecute("remove-member", "record-removal", "delete-objects")
 	w.File.Cluster.Hosts = w.File.Cluster.Hosts[:2]
 	w.hosts = observetest.New(t, w.World, w.Cluster, w.api)
 	for name, want := range map[string]error{"cp3": nil, "cp33": plan.ErrNoController} {

@@ -186,7 +186,7 @@ func (r *run) executeEject(action plan.Action) error {
 	case plan.RemoveFromFile:
 		return l.removeEntry()
 	case plan.RecordRemoval:
-		return l.record()
+		return r.write("save the argument", func(s *state) { s.removals = removals{lastRemoved: l.Argument} })
 	case plan.DeleteTargetNode:
 		return l.deleteNode()
 	case plan.DeleteTargetObjects:
@@ -326,16 +326,12 @@ func (l removal) removeEntry() error {
 	return nil
 }
 
-func (l removal) record() error {
-	return l.write("save the argument", func(s *state) { s.removals = removals{lastRemoved: l.Argument} })
-}
-
 func (l removal) deleteNode() error {
 	return l.write("delete the Node", func(s *state) { s.nodes = without(s.nodes, objectOf(s.nodes, l.find(l.Node))) })
 }
 
 func (l removal) deleteObjects() error {
-	return inOrder(l.record, l.deleteNode, func() error {
+	return inOrder(l.deleteNode, func() error {
 		return l.write("delete the EtcdMember", func(s *state) {
 			s.etcdMembers = without(s.etcdMembers, objectOf(s.etcdMembers, l.find(l.EtcdMember)))
 		})

@@ -257,7 +257,7 @@ func (r *run) rebootHost(a plan.RebootHosts, s plan.Server, progress *kube.Reboo
 		if err := r.reconnect(h); err != nil {
 			return err
 		}
-		s = plan.ServersOf(r.state, false).Of(s.Host)
+		s = a.Goal.Servers(r.state).Of(s.Host)
 	}
 	if delete(progress.Begun, s.ID); !plan.IsDone(*progress, s) {
 		progress.Done = append(progress.Done, s.ID)

@@ -194,6 +194,8 @@ func (r *run) Observe(context.Context) (*health.Snapshot, error) {
 	isFirst := r.state == nil
 	if r.state, r.seen = r.observeForPlan(), r.knowledge(); isFirst {
 		r.beganWithAPI = r.state.Objects.Unknown == nil
+	}
+	if r.action == nil {
 		r.forgetHiddenMaintenance()
 	}
 	if r.predicted != nil {
@@ -287,7 +289,7 @@ func (r *run) Execute(_ context.Context, p plan.Plan) error {
 		r.named.outOfService = false
 	}
 	r.rollbacks = nil
-	predictable := r.isPredictable()
+	predictable := r.isPredictable(stage)
 	for _, action := range stage.Actions {
 		r.action = action
 		r.checkSeen(action)

@@ -94,9 +94,6 @@ func (l *removal) deleteObjects() step.Step {
 		},
 		Run: func(ctx context.Context) error {
 			k, left, err := l.findObjects(ctx)
-			if err == nil {
-				err = k.SetLastRemoved(ctx, l.Argument)
-			}
 			if err != nil {
 				return err
 			}

@@ -105,7 +105,7 @@ func (r *reboot) rebootBatch(ctx context.Context, batch plan.Servers) error {
 	if err := r.reconnectAfterBoot(ctx); err != nil {
 		return errors.Join(failed, lost, err)
 	}
-	all := plan.ServersOf(r.cp.State, r.goal.SkipDrain)
+	all := r.goal.Servers(r.cp.State)
 	return errors.Join(failed, lost, host.Each(ctx, back, 0, func(ctx context.Context, before *server) error {
 		s := all.Of(before.Host)
 		if s.BootID == "" && s.Problem != nil { // it has responded once, but no longer does

@@ -157,6 +157,15 @@ func adviceCases() []adviceCase {
 			s.failEtcd(0)
 			s.Controllers[0].Updating, s.Controllers[0].AwaitsPeers = true, true
 		}}, "ha-update", "ha-recover"},
+		{situation{"the quorum is back after a recovery has stopped a member", Interrupted, func(s healthy) {
+			s.stop(2)
+			s.Controllers[2].Checkpoint = &k0s.Checkpoint{Survivor: s.member(2).ID, Unchanged: true}
+		}}, "ha-init", "start"},
+		{situation{"only members that aren't in the file run", MemberUnlisted, func(s healthy) {
+			s.Controllers[0].Stored = new(s.Controllers[0].View(s.Etcd))
+			s.failEtcd(0, 1, 2)
+			s.Controllers = s.Controllers[:1]
+		}}, manual, ""},
 		{situation{"the quorum needs a voter that still has its token", K0sStopped, func(s healthy) {
 			s.powerOff(1)
 			s.stop(2)

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -131,6 +132,9 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	case all.Joining || all.Isolated && d.hasLoneMember():
 		return new(f.fix(d.command("To finish it", "ha-recover")).
 			otherwise(d.command("If that fails, because clients can't reach the API", "ha-init")))
+	}
+	if _, isMember := c.Member(d.Etcd.Members); isMember && c.EtcdData && c.Installed() && !c.Starts() {
+		f = f.otherwise(c.serviceAction("If that refuses, start k0s first", "start", k0s.ControllerService))
 	}
 	return new(f.fix(d.command("etcd has its quorum again. To repair the rest", "ha-init")))
 }

@@ -142,7 +142,30 @@ func (d *diagnosis) checkMembers() {
 			d.findings.add(finding(EtcdDisagrees, Problem, "", "%s", disagreement).fix(checkPeerPort()))
 		}
 	}
+	d.checkStoredMembers()
 	d.checkObjects()
+}
+
+// checkStoredMembers finds voters that aren't in the cluster file, while no etcd responds that could list them.
+func (d *diagnosis) checkStoredMembers() {
+	if len(d.Etcd.Members) > 0 || d.Selection.File == "" {
+		return
+	}
+	var views []etcd.View
+	for _, c := range d.Controllers {
+		views = append(views, c.View(d.Etcd))
+	}
+	members := etcd.MembersIn(views...)
+	for _, m := range members {
+		if !m.Idle() && !slices.ContainsFunc(d.Controllers, func(c Controller) bool {
+			own, _ := c.Member(members)
+			return own.ID == m.ID || c.Runs(m)
+		}) {
+			f := finding(MemberUnlisted, Warning, m.Name, "etcd's files list %s (%s), but %s doesn't", m.Name, m.PeerHost(),
+				d.Selection.File)
+			d.findings.add(f.fix(byHand("If that controller still exists, add its entry. It may have the most recent data.")))
+		}
+	}
 }
 
 // checkSplit finds two controllers that have a quorum in different etcd clusters. No command repairs that.

@@ -153,7 +153,7 @@ func (a JoinControllers) Describe() Description {
 }
 
 func (a JoinControllers) effect(p prediction) {
-	ca, seed := p.CA(), chooseSeed(reachable(p.Snapshot))
+	ca, seed := p.CA(), chooseSeed(p.Snapshot, reachable(p.Snapshot))
 	cluster := p.Etcd.Views[seed.MemberID].Status.Cluster
 	p.eachController(a.Hosts, func(c *controller) {
 		members := slices.Clone(p.Etcd.Members)

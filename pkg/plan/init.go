@@ -28,14 +28,17 @@ func (Init) next(s *health.Snapshot) Stage {
 
 func isUnconfigured(b health.LoadBalancer) bool { return b.Setup != nil && b.Setup.Block == nil }
 
-// setUpBalancers only configures HAProxy, for the controllers that work. The commands that repair the other controllers
+// setUpBalancers only configures HAProxy, and leaves the controllers alone. The commands that repair a controller
 // need that, and the rest of Init needs those repairs.
 func setUpBalancers(s *health.Snapshot) Stage {
-	seed := chooseSeed(reachable(s))
+	seed := chooseSeed(s, reachable(s))
 	failed := filter(except(s.Controllers, seed), func(c controller) bool { return c.Listed && !isReady(c, s.Etcd.Members) })
 	stage := Stage{
 		Scope:  Scope{Seed: HostOf(seed.Host), Ignored: on(failed, s.Workers...).Hosts, WithoutAPI: true},
 		Checks: []Check{BalancersCanBeSetUp},
+	}
+	if s.Etcd.HasQuorum() { // as on any other HAProxy, members that are down have servers, which fail their health checks
+		stage.Scope.Members = s.Etcd.Members
 	}
 	stage.refuse(append(balancersOutOfService(s), balancerProblems(s)...)...)
 	stage.checkControllers(s, reachable(s))
@@ -57,7 +60,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		stage.chooseWorkers(s, false)
 		return stage
 	}
-	seed := chooseSeed(controllers)
+	seed := chooseSeed(s, controllers)
 	stage.Scope.Seed = HostOf(seed.Host)
 	members := stage.findMembers(s, seed, controllers)
 	stage.postponeNewWorkers(s, seed, members)

@@ -39,6 +39,8 @@ func initCases() goalCases {
 			[]string{"start-first(cp1 cp2 cp3)", "await-api", "!stage 2", "!" + string(NoDataWasMovedAside)}},
 		"the first one is stopped":     {3, 0, func(d draft) { d.stop(1) }, []string{"seed(cp2)", "start-first(cp1)"}},
 		"a failed join isn't the seed": {2, 0, func(d draft) { d.cp(1).Token = true }, []string{"seed(cp2)"}},
+		"a learner isn't the seed": {2, 0, func(d draft) { d.stop(1, 2); d.cp(1).Stored.Status.Learner = true },
+			[]string{"seed(cp2)"}},
 		"only a CA is left": {0, 1, func(d draft) { d.cp(1).CA, d.cp(1).Service = draftCA, "inactive" },
 			[]string{string(NoDataWasMovedAside)}},
 		"an interrupted restore": {3, 0, func(d draft) { d.runUntil(restoreGoal, "restore-backup") }, []string{"refuse", "--from-backup"}},

@@ -53,7 +53,7 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 	if len(reachable(s)) == 0 {
 		return growth{Stage: refuse(sshProblems(unreachable(s))...)}
 	}
-	seed := chooseSeed(reachable(s))
+	seed := chooseSeed(s, reachable(s))
 	members, problems := membersOf(s, seed)
 	if len(problems) > 0 {
 		return growth{Stage: refuse(problems...)}

@@ -28,7 +28,7 @@ func (g Update) repair(s *health.Snapshot) (stage Stage, needed bool) {
 	for _, consider := range []func(*health.Snapshot, *Stage){
 		g.renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI,
 	} {
-		stage = Stage{Scope: Scope{Seed: HostOf(chooseSeed(inServiceFirst(s)).Host), WithoutAPI: true}}
+		stage = Stage{Scope: Scope{Seed: HostOf(chooseSeed(s, inServiceFirst(s)).Host), WithoutAPI: true}}
 		if consider(s, &stage); len(stage.Actions)+len(stage.Problems) > 0 {
 			stage.warnOfWorkloads(s)
 			return stage, true
@@ -93,7 +93,7 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 		stage.refuse(health.InMaintenance(s).Errors()...)
 		return
 	}
-	seed := chooseSeed(reachable(s))
+	seed := chooseSeed(s, reachable(s))
 	if staying := filter(inServiceFirst(s), func(c controller) bool {
 		return !hasMoved(c) && s.Etcd.Views[c.MemberID].HasQuorum()
 	}); len(staying) > 0 {
@@ -212,7 +212,7 @@ func (g Update) reviveAPI(s *health.Snapshot, stage *Stage) {
 	interrupted := filter(reachable(s), func(c controller) bool {
 		return isUnfinished(c, "ha-update") && !hasRestarted(c, g.Began)
 	})
-	if len(interrupted) > 0 && !chooseSeed(reachable(s)).Serving() {
+	if len(interrupted) > 0 && !chooseSeed(s, reachable(s)).Serving() {
 		stage.refuse(obstacles(s, "ha-update")...)
 		stage.add(ReviveAPI{restartOf(s, interrupted)})
 	}

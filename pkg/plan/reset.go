@@ -45,7 +45,7 @@ func (g Reset) next(s *health.Snapshot) Stage {
 		return refuse(sshProblems(unreachable(s))...)
 	}
 	stage := Stage{
-		Last: true, Scope: Scope{Seed: HostOf(chooseSeed(controllers).Host), WithoutAPI: true},
+		Last: true, Scope: Scope{Seed: HostOf(chooseSeed(s, controllers).Host), WithoutAPI: true},
 		Checks: []Check{
 			RolesMatch, HostsCanBeReset, WorkersUseOurServers, BalancerFilesAreOurs, ClusterHasItsName, NothingStaysBehind,
 		},

@@ -53,7 +53,7 @@ func (g Restore) next(s *health.Snapshot) Stage {
 // controller has its previous data once the seed has the backup's.
 func (g Restore) replaceData(s *health.Snapshot) Stage {
 	controllers := reachable(s)
-	seed, replaced := chooseSeed(controllers), filter(controllers, hasData)
+	seed, replaced := chooseSeed(s, controllers), filter(controllers, hasData)
 	stage := restoreStage(seed)
 	checkpoint := k0s.Checkpoint{Cluster: g.Backup.CA, Began: g.Began, Restoring: true}
 	checkpoint.OutOfService = stage.findOutOfService(s)

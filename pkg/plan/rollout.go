@@ -23,7 +23,7 @@ func memberStage(s *health.Snapshot) (stage Stage, voters []controller) {
 	if len(controllers) == 0 {
 		return refuse(sshProblems(unreachable(s))...), nil
 	}
-	seed := chooseSeed(inServiceFirst(s))
+	seed := chooseSeed(s, inServiceFirst(s))
 	stage = Stage{Last: true, Scope: Scope{Seed: HostOf(seed.Host)}}
 	members, problems := membersOf(s, seed)
 	if len(problems) > 0 {

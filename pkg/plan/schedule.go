@@ -42,7 +42,7 @@ func scheduleStage(s *health.Snapshot) (Stage, []controller) {
 	stage, controllers := Stage{Last: true, Checks: []Check{RolesMatch}}, inspected(s)
 	stage.refuse(sshProblems(uninspected(s))...)
 	if len(controllers) > 0 {
-		stage.Scope.Seed = HostOf(chooseSeed(controllers).Host)
+		stage.Scope.Seed = HostOf(chooseSeed(s, controllers).Host)
 		stage.checkControllers(s, controllers)
 	}
 	return stage, controllers

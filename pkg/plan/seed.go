@@ -12,7 +12,7 @@ func Seed(s *health.Snapshot, present Host) Host {
 		return Host{}
 	}
 	preferred := filter(controllers, func(c controller) bool { return c.ID == present.ID })
-	return HostOf(chooseSeed(append(preferred, controllers...)).Host)
+	return HostOf(chooseSeed(s, append(preferred, controllers...)).Host)
 }
 
 // CheckSeed returns the reasons why no controller has an up-to-date list of etcd's members, and can serve the API.
@@ -20,6 +20,6 @@ func CheckSeed(s *health.Snapshot) []error {
 	if len(inspected(s)) == 0 {
 		return sshProblems(uninspected(s))
 	}
-	_, problems := membersOf(s, chooseSeed(inspected(s)))
+	_, problems := membersOf(s, chooseSeed(s, inspected(s)))
 	return problems
 }

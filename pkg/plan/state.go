@@ -135,11 +135,11 @@ func runsAny(controllers []controller, member etcd.Member) bool {
 
 // chooseSeed returns the controller that others join. It prefers ready members to running ones, those to stopped ones,
 // and those to other hosts. Among equals, it returns the first in the file. The list must not be empty.
-func chooseSeed(controllers []controller) controller {
+func chooseSeed(s *health.Snapshot, controllers []controller) controller {
 	for _, prefers := range []func(controller) bool{
 		func(c controller) bool { return c.HasJoined() && c.Serving() && c.Running },
 		func(c controller) bool { return c.HasJoined() && c.Running },
-		controller.HasJoined,
+		func(c controller) bool { return c.HasJoined() && !c.View(s.Etcd).Status.Learner },
 		hasCA,
 	} {
 		if i := slices.IndexFunc(controllers, prefers); i >= 0 {

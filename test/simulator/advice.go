@@ -186,16 +186,19 @@ func (s *scenario) resetRemoved(c *cluster, controllers ...*host) {
 	}
 }
 
-// resetOutdated resets those of the controllers that don't have the same history as the one with the best data.
+// resetOutdated resets those of the controllers that aren't members in the best data.
 func (s *scenario) resetOutdated(c *cluster, controllers ...*host) {
 	controllers = filter(controllers, func(h *host) bool { return h.owner == c && h.data != nil })
 	if len(controllers) == 0 {
 		return
 	}
 	best := slices.MaxFunc(controllers, func(a, b *host) int {
-		return cmp.Or(cmp.Compare(a.data.writes&c.owed, b.data.writes&c.owed), cmp.Compare(a.data.history, b.data.history))
-	})
-	for _, h := range filter(controllers, func(h *host) bool { return h.data.history != best.data.history }) {
+		return cmp.Or(cmp.Compare(a.data.writes&c.owed, b.data.writes&c.owed), cmp.Compare(a.data.history, b.data.history),
+			cmp.Compare(a.data.index, b.data.index))
+	}).data
+	for _, h := range filter(controllers, func(h *host) bool {
+		return h.data.history != best.history || best.member(h.data.id).id == 0
+	}) {
 		s.reset(h)
 	}
 }
@@ -285,7 +288,7 @@ func (s *scenario) repair(c *cluster, f fix, instruction string) {
 			s.resetRemoved(c, s.holders(usersNetwork, c.file.address)...)
 		}
 	case health.MemberUnlisted:
-		for _, h := range hosts {
+		for _, h := range filter(hosts, func(h *host) bool { return !h.lost && !slices.Contains(c.file.controllers, h) }) {
 			s.addToFile(c, h)
 		}
 	case health.NodeNotReady:

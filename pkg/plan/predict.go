@@ -97,8 +97,9 @@ func (p prediction) start(c *controller) {
 		}
 		view := *c.Stored
 		for _, other := range p.Etcd.Views {
-			if other.HasQuorum() && etcd.SameHistory(view, other) { // the member catches up
-				view.Members = other.Members
+			isAhead := other.HasQuorum() || other.Status.Index > view.Status.Index
+			if isAhead && etcd.SameHistory(view, other) { // the member catches up
+				view.Members, view.Status.Index = other.Members, other.Status.Index
 			}
 		}
 		p.Etcd.Views[view.Status.ID] = view

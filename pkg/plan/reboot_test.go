@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -230,6 +231,16 @@ func TestAStartedMemberGivesAWaitingOneItsQuorum(t *testing.T) {
 	d.crash(2)
 	d.cp(2).AwaitsPeers = true
 	if s := After(d.Snapshot, StartControllers{one(*d.cp(1))}); !s.Controllers[0].Serving() || !s.Controllers[1].Serving() {
+		t.Errorf("got %v", summarize(s))
+	}
+}
+
+func TestAStartedMemberCatchesUpWithoutAQuorum(t *testing.T) {
+	d := healthyDraft(4, 0)
+	d.stop(1)
+	d.powerOff(3, 4)
+	d.changeView(func(v *etcd.View) { v.Members, v.Status.Index = v.Members[:3], 200 }, 2)
+	if s := After(d.Snapshot, StartControllers{one(*d.cp(1))}); len(s.Etcd.Members) != 3 || !s.Controllers[0].Serving() {
 		t.Errorf("got %v", summarize(s))
 	}
 }

@@ -66,6 +66,11 @@ func survivorCases() goalCases {
 		"only damaged data": {1, 0, func(d draft) { d.crash(1) }, refusal("etcd doesn't start on cp1: see `journalctl")},
 		"all are lost":      {2, 0, func(d draft) { d.powerOff(1, 2) }, refusal("cp2: no route")},
 
+		"a restore hasn't finished": {1, 0, func(d draft) {
+			d.reboot(1)
+			d.moveTo(1, "10.10.9.9")
+			d.cp(1).Checkpoint = &k0s.Checkpoint{Restoring: true, Backup: []byte{1}, Unchanged: true}
+		}, refusal("--from-backup")},
 		"only a removed member is left": {2, 0, func(d draft) {
 			d.reboot(2)
 			d.cp(2).Stored.Members = []etcd.Member{draftMember(1)}

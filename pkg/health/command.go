@@ -113,9 +113,8 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
 	quorum := d.Etcd.HasQuorum()
 	lostData := func(c Controller) bool { return c.LostData(d.Etcd) }
-	isolated := c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged // other commands check that
 	switch {
-	case quorum && lostData(c) && !isolated: // nothing can finish until it's replaced
+	case quorum && lostData(c) && !c.Isolated(): // nothing can finish until it's replaced
 		return nil
 	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c)):
 		return nil

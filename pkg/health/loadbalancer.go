@@ -208,10 +208,25 @@ func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair
 	}
 	for _, s := range b.Servers {
 		known := slices.ContainsFunc(controllers, func(c haproxy.BackendServer) bool { return c.Address == s.Address })
-		inUse := !s.Unused() && s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend)
+		inUse := !s.Unused() && b.isEnabled(s)
 		if len(controllers) > 0 && !known && inUse {
 			outdated("%s has a server for %s, which isn't a controller.", b.Name, s.Address)
 		}
 	}
 	return findings
+}
+
+// EnabledAddresses returns the address of each enabled server in the control plane's backends.
+func (b LoadBalancer) EnabledAddresses() []netip.Addr {
+	var addresses []netip.Addr
+	for _, s := range b.Servers {
+		if b.isEnabled(s) {
+			addresses = append(addresses, s.Address)
+		}
+	}
+	return addresses
+}
+
+func (b LoadBalancer) isEnabled(s haproxy.ServerState) bool {
+	return s.Admin == haproxy.Ready && slices.Contains(b.Backends, s.Backend)
 }

@@ -3,10 +3,10 @@ package plan
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
@@ -282,11 +282,9 @@ func (t Target) needsMark(s *health.Snapshot) bool {
 // An abandoned recovery leaves HAProxy like that.
 func (t Target) isOnlyServer(s *health.Snapshot) bool {
 	return slices.ContainsFunc(s.Endpoint.Balancers, func(b health.LoadBalancer) bool {
-		enabled := filter(b.Servers, func(server haproxy.ServerState) bool {
-			return server.Admin == haproxy.Ready && slices.Contains(b.Backends, server.Backend)
-		})
-		return len(enabled) > 0 && !slices.ContainsFunc(enabled, func(server haproxy.ServerState) bool {
-			return !slices.Contains(t.Addresses, server.Address)
+		enabled := b.EnabledAddresses()
+		return len(enabled) > 0 && !slices.ContainsFunc(enabled, func(a netip.Addr) bool {
+			return !slices.Contains(t.Addresses, a)
 		})
 	})
 }

@@ -53,7 +53,7 @@ func (e *Executor) observeDrift(ctx context.Context) error {
 // DescribeUpdate lists what the plan of a plan.Update repairs and changes.
 func (e *Executor) DescribeUpdate(p plan.Plan) string { return e.updater.Describe(p) }
 
-func (e *Executor) checkBalancersAreConfigured(ctx context.Context) []error {
+func (e *Executor) checkBalancersAreConfigured() []error {
 	lb := e.lb
 	lb.WarnOfDown()
 	return append(lb.Problems(), lb.CheckConfigured()...)

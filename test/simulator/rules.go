@@ -266,15 +266,9 @@ func (w *world) starts() (n int) {
 }
 
 // isPredictable reports whether the state shows every member that runs, and all have the same history. Otherwise, no
-// effect can predict the quorum. Neither can it if k0s is still trying to join somewhere, and may get through by itself. Without a quorum, the state doesn't show which member is isolated either. And once a
+// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either. And once a
 // member is removed, k0s may continue the joins of other hosts by itself.
-func (r *run) isPredictable(stage plan.Stage) bool {
-	join, _ := plan.Find[plan.JoinControllers](plan.Plan{stage})
-	if slices.ContainsFunc(r.hosts, func(h *host) bool {
-		return h.role == controller && h.running && h.data == nil && !plan.Host{ID: h.name}.In(join.Hosts)
-	}) {
-		return false
-	}
+func (r *run) isPredictable() bool {
 	own := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster })
 	_, ejects := plan.Find[plan.LeaveEtcd](plan.Plan{r.stage})
 	if (ejects || r.line[0] == "etcd-members") && slices.ContainsFunc(own, func(h *host) bool {

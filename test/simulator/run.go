@@ -289,7 +289,7 @@ func (r *run) Execute(_ context.Context, p plan.Plan) error {
 		r.named.outOfService = false
 	}
 	r.rollbacks = nil
-	predictable := r.isPredictable(stage)
+	predictable := r.isPredictable()
 	for _, action := range stage.Actions {
 		r.action = action
 		r.checkSeen(action)

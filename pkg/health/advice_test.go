@@ -166,6 +166,11 @@ func adviceCases() []adviceCase {
 			s.failEtcd(0, 1, 2)
 			s.Controllers = s.Controllers[:1]
 		}}, manual, ""},
+		{situation{"a host gets a new address while it joins", JoinUnfinished, func(s healthy) {
+			s.removeMember(2)
+			s.move(2)
+			s.Controllers[2].EtcdData = false
+		}}, "stop", "ha-eject"},
 		{situation{"the quorum needs a voter that still has its token", K0sStopped, func(s healthy) {
 			s.powerOff(1)
 			s.stop(2)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -88,7 +89,12 @@ func (d *diagnosis) unfinishedJoin(c Controller) Finding {
 	if c.Crashing {
 		purpose = "Solve the cause. To finish the join"
 	}
-	return f.fix(d.command(purpose, "ha-join", c.Target)).otherwise(d.command("To remove it instead", "ha-eject", c.Name))
+	actions := []Action{d.command(purpose, "ha-join", c.Target)}
+	if c.Starts() && c.PeerAddress.IsValid() && c.PeerAddress != c.Address { // k0s keeps adding a learner for that address
+		stop := c.serviceAction("It tries to join with a previous address. To end that", "stop", k0s.ControllerService)
+		actions = append([]Action{stop}, actions...)
+	}
+	return f.fix(actions...).otherwise(d.command("To remove it instead", "ha-eject", c.Name))
 }
 
 func (d *diagnosis) unstarted(member etcd.Member) Finding {

@@ -40,7 +40,9 @@ func (g NoMember) next(s *health.Snapshot) Stage {
 	if !found {
 		return etcdStage(s, nil)
 	}
-	stage := etcdStage(s, etcd.CanRemove(s.Etcd, g.Member), NoUpgradeRuns)
+	// A learner doesn't count toward the quorum, and no dead voter can be removed while etcd has one.
+	mayBeDown := filter(etcd.Down(s.Etcd, g.Member), func(etcd.Member) bool { return member.Learner })
+	stage := etcdStage(s, etcd.CanRemove(s.Etcd, g.Member, mayBeDown...), NoUpgradeRuns)
 	_, runs := s.Etcd.Views[member.ID]
 	if runs {
 		stage.warn(fmt.Sprintf("%s is running, and this only removes it from etcd. To remove the whole controller, run "+

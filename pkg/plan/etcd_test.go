@@ -47,3 +47,9 @@ func TestEtcdGoalsAreReached(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyALearnerCanBeRemovedWhileAVoterIsDown(t *testing.T) {
+	change := func(d draft) { d.addLearner(6); d.powerOff(5) }
+	goalCases{"learner": {5, 0, change, []string{"etcd-remove"}}}.run(t, NoMember{Member: draftMember(6).ID})
+	goalCases{"voter": {5, 0, func(d draft) { d.powerOff(4, 5) }, []string{"refuse", "cp5"}}}.run(t, NoMember{Member: draftMember(4).ID})
+}

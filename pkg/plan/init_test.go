@@ -41,6 +41,10 @@ func initCases() goalCases {
 		"a failed join isn't the seed": {2, 0, func(d draft) { d.cp(1).Token = true }, []string{"seed(cp2)"}},
 		"a learner isn't the seed": {2, 0, func(d draft) { d.stop(1, 2); d.cp(1).Stored.Status.Learner = true },
 			[]string{"seed(cp2)"}},
+		"the only voter still has its token": {1, 1, func(d draft) {
+			d.cp(1).Token, d.cp(2).CA = true, draftCA
+			d.Controllers[0], d.Controllers[1] = d.Controllers[1], d.Controllers[0]
+		}, []string{"seed(cp1)"}},
 		"only a CA is left": {0, 1, func(d draft) { d.cp(1).CA, d.cp(1).Service = draftCA, "inactive" },
 			[]string{string(NoDataWasMovedAside)}},
 		"an interrupted restore": {3, 0, func(d draft) { d.runUntil(restoreGoal, "restore-backup") }, []string{"refuse", "--from-backup"}},

@@ -140,6 +140,7 @@ func chooseSeed(s *health.Snapshot, controllers []controller) controller {
 		func(c controller) bool { return c.HasJoined() && c.Serving() && c.Running },
 		func(c controller) bool { return c.HasJoined() && c.Running },
 		func(c controller) bool { return c.HasJoined() && !c.View(s.Etcd).Status.Learner },
+		func(c controller) bool { return c.EtcdData && c.Running }, // it still has its token
 		hasCA,
 	} {
 		if i := slices.IndexFunc(controllers, prefers); i >= 0 {

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
-	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -96,8 +95,7 @@ func ejectCases() map[string]ejectCase {
 		"the seed is in service": {5, "cp1", none, func(d draft) { inMaintenance(d); d.powerOff(1) }, want{"seed(cp3)"}},
 		"HAProxy has no other server": {3, "cp3", none, func(d draft) {
 			d.stop(3)
-			b := &d.Endpoint.Balancers[0]
-			b.Backends, b.Servers = []string{"api"}, []haproxy.ServerState{{Backend: "api", Address: d.cp(3).Address, Admin: haproxy.Ready}}
+			d.forwardOnlyTo(3)
 		}, want{"remove-from-load-balancer", "drain-load-balancer", "remove-member"}},
 		"only working members get new peers": {5, "cp3", unhealthy, func(d draft) { d.Endpoint.Unicast = true; d.stop(3, 4) }, want{
 			"ignored(cp4 cp6)", "update-peers(cp1 cp2 cp5)",

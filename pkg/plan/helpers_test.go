@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -259,4 +260,11 @@ func outlinePlan(p Plan) string {
 		}
 	}
 	return out.String()
+}
+
+// forwardOnlyTo makes a controller HAProxy's only server.
+func (d draft) forwardOnlyTo(n int) {
+	b := &d.Endpoint.Balancers[0]
+	b.Backends = []string{"api"}
+	b.Servers = []haproxy.ServerState{{Backend: "api", Address: d.cp(n).Address, Admin: haproxy.Ready}}
 }

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -86,8 +87,11 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 		RunHooks{On: fresh, When: "before"},
 		InstallK0s{On: fresh},
 		AllowSyncer{Joining: on(newcomers, workers...).Hosts},
-		joinControllers(g.joining, members),
 	}
+	if missesMembers(s, members) { // hosts join through the load balancer
+		g.join = append(g.join, ReservedServers)
+	}
+	g.join = append(g.join, joinControllers(g.joining, members))
 	g.configure = []Action{
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},
 		SyncerLabels,
@@ -100,6 +104,14 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 		DeleteCheckpoints{on(filter(staying, hasCheckpoint))},
 	}
 	return g
+}
+
+// missesMembers reports whether an HAProxy only has enabled servers that aren't members.
+func missesMembers(s *health.Snapshot, members []etcd.Member) bool {
+	return onlyForwardsTo(s, func(address netip.Addr) bool {
+		_, isMember := etcd.ByAddress(members, address)
+		return !isMember
+	})
 }
 
 // chooseControllers returns the reachable controllers that are members or wanted. It tolerates members whose hosts are

@@ -43,6 +43,10 @@ func joinCases() goalCases {
 		"data of a removed member": {1, 1, func(d draft) { d.cp(2).CA, d.cp(2).EtcdData = draftCA, true },
 			[]string{"refuse", "ha-eject"}},
 
+		"HAProxy only forwards to a host that was reset": {1, 1, func(d draft) { d.forwardOnlyTo(2) },
+			[]string{"configure-load-balancer", "join(cp2)"}},
+		"HAProxy forwards to a member": {1, 1, func(d draft) { d.forwardOnlyTo(1) }, []string{"!configure-load-balancer"}},
+
 		"only SSH fails":  {2, 1, func(d draft) { d.loseSSH(2) }, []string{"warn: cp2: no route", "tolerated(cp2)", "join(cp3)"}},
 		"a member is off": {3, 1, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},
 		"its API server isn't ready": {2, 1, func(d draft) { d.loseSSH(2); d.cp(2).Doubt = &health.Cause{Text: "/readyz"} },

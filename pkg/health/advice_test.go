@@ -85,6 +85,10 @@ func adviceCases() []adviceCase {
 			s.Controllers[0].Updating = true
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
 		}}, "ha-init", ""},
+		{situation{"HAProxy lacks a server during a reboot", HAProxyOutdated, func(s healthy) {
+			s.Objects.Maintenance.Reboot = kube.Reboot{Request: "ours", Updated: s.Taken}
+			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
+		}}, "ha-init", ""},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "ha-join", ""},
@@ -188,5 +192,21 @@ func adviceCases() []adviceCase {
 		{situation{"ha-init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
 			s.balancer().KeepalivedStopped = true
 		}}, "start", "ha-init"},
+	}
+}
+
+func TestOnlyAFailedMemberWithDisabledServersStaysDrained(t *testing.T) {
+	for _, c := range []struct{ down, disabled bool }{{true, true}, {true, false}, {false, true}} {
+		s := healthy{load(t, "testdata/healthy.json")}
+		member := s.member(2)
+		if c.down {
+			s.powerOff(2)
+		}
+		if c.disabled {
+			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
+		}
+		if got := s.StaysDrained(member); got != (c.down && c.disabled) {
+			t.Errorf("%+v: got %t", c, got)
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -92,8 +93,9 @@ func (d *diagnosis) balancerRow() Row {
 		row.Findings = d.withoutExplained(row.Findings)
 	}
 	updating := d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)
-	updating = slices.DeleteFunc(updating, func(f Finding) bool { // an update needs all servers to restart a controller
-		return f.ID == Interrupted && firstCommand(f.Fix) == "ha-update"
+	updating = slices.DeleteFunc(updating, func(f Finding) bool { // an update and a reboot need all servers
+		isReboot := f.Severity == Warning && d.objects().Maintenance.Reboot.Unfinished(d.Taken)
+		return f.ID == Interrupted && (isReboot || firstCommand(f.Fix) == "ha-update")
 	})
 	if len(updating) > 0 || !d.Etcd.HasQuorum() { // their fixes also update HAProxy
 		row.Findings = row.Findings.Without(HAProxyOutdated)
@@ -128,6 +130,20 @@ func (d *diagnosis) expectedServers() []haproxy.BackendServer {
 		servers = append(servers, haproxy.BackendServer{Name: m.Name, Address: address.Unmap(), Active: active})
 	}
 	return servers
+}
+
+// StaysDrained reports whether a command that leaves a member alone must not enable its servers. Either it's out of
+// service, or HAProxy would wait in vain for its health checks.
+func (s *Snapshot) StaysDrained(member etcd.Member) bool {
+	disablesIt := func(b LoadBalancer) bool {
+		return slices.ContainsFunc(b.Servers, func(server haproxy.ServerState) bool {
+			return member.HasAddress(server.Address) && server.Admin != haproxy.Ready
+		})
+	}
+	c, _ := s.ControllerOf(member)
+	isDown := !c.Serving() && !s.Etcd.Healthy(member)
+	return OutOfService((&diagnosis{Snapshot: s}).object(member.Name).DrainedBy) ||
+		isDown && s.Etcd.HasQuorum() && s.Endpoint != nil && slices.ContainsFunc(s.Endpoint.Balancers, disablesIt)
 }
 
 // LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others.

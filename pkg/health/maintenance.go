@@ -3,8 +3,6 @@ package health
 import (
 	"slices"
 	"time"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 )
 
 // Values of kube.DrainAnnotation while ha-update has taken a host out of service.
@@ -107,11 +105,6 @@ func BalancersInMaintenance(s *Snapshot, addresses []string) Findings {
 func (s *Snapshot) ControllerOutOfService(c Controller) bool {
 	mark, _ := s.MemberMark(c)
 	return OutOfService(mark)
-}
-
-// MemberOutOfService is like ControllerOutOfService, for the controller that runs an etcd member.
-func (s *Snapshot) MemberOutOfService(member etcd.Member) bool {
-	return OutOfService((&diagnosis{Snapshot: s}).object(member.Name).DrainedBy)
 }
 
 // WorkerOutOfService reports whether ha-update has taken the worker out of service.

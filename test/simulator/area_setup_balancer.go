@@ -48,7 +48,7 @@ func (r *run) servers(enabled func(*host) bool) (servers []server, complete bool
 	}
 	for _, address := range r.otherVoters(r.controllers) {
 		m, _ := etcd.ByAddress(r.members, address)
-		servers = append(servers, server{address, !r.state.MemberOutOfService(m)})
+		servers = append(servers, server{address, !r.state.StaysDrained(m)})
 	}
 	return servers, r.members != nil || !r.existed()
 }

@@ -23,7 +23,7 @@ import (
 type membership struct {
 	list []etcd.Member // nil while the control plane is down
 	// others are the voters that the stage doesn't work on. They keep receiving traffic, unless they're out of
-	// service.
+	// service, or down and already drained.
 	others []haproxy.BackendServer
 }
 
@@ -40,7 +40,7 @@ func (cp *Scope) setMembers(list []etcd.Member) error {
 			continue
 		}
 		cp.members.others = append(cp.members.others, haproxy.BackendServer{
-			Name: strings.ToLower(member.Name), Address: address, Active: !cp.State.MemberOutOfService(member),
+			Name: strings.ToLower(member.Name), Address: address, Active: !cp.State.StaysDrained(member),
 		})
 	}
 	return errors.Join(errs...)

@@ -271,7 +271,8 @@ func (w *world) starts() (n int) {
 func (r *run) isPredictable() bool {
 	own := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster })
 	_, ejects := plan.Find[plan.LeaveEtcd](plan.Plan{r.stage})
-	if (ejects || r.line[0] == "etcd-members") && slices.ContainsFunc(own, func(h *host) bool {
+	_, recovers := plan.Find[plan.ForceNewCluster](plan.Plan{r.stage})
+	if (ejects || recovers || r.line[0] == "etcd-members") && slices.ContainsFunc(own, func(h *host) bool {
 		return h.role == controller && h.running && h.data == nil
 	}) {
 		return false

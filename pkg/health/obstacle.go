@@ -111,7 +111,7 @@ func Misplaced(controllers []Controller, members []etcd.Member, selection Select
 			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
 				"run `%s`. Otherwise, correct privateAddress in the cluster file",
 				c.ID, strings.Join(members[i].PeerURLs, ", "), c.Address, selection.Suggest("kubectl ha-update")))
-		case c.CA != "" && c.EtcdData && !c.Token: // k0s can't join with old data
+		case c.HasJoined(): // k0s can't join with old data
 			eject := selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", c.Address))
 			problems = append(problems, fmt.Errorf("%s: found the data of an etcd member that the cluster no longer has: "+
 				"run `%s` first", c.ID, eject))

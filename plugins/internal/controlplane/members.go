@@ -110,6 +110,19 @@ func (cp *Scope) membersUnknown() bool { return cp.Existed() && cp.members.list 
 // file, and tolerated unreachable ones.
 func (cp *Scope) OtherVoters() []haproxy.BackendServer { return cp.members.others }
 
+// ControllerAddresses returns all addresses of the controllers, including those that other hosts don't use.
+func (cp *Scope) ControllerAddresses() []netip.Addr {
+	var all []netip.Addr
+	for _, c := range cp.State.Controllers {
+		forSSH, _ := netip.ParseAddr(c.Target) // a hostname becomes the zero value
+		all = append(append(all, c.Address, c.FileAddress, forSSH.Unmap()), c.Addresses...)
+	}
+	for _, s := range cp.OtherVoters() {
+		all = append(all, s.Address)
+	}
+	return slices.DeleteFunc(all, func(a netip.Addr) bool { return !a.IsValid() })
+}
+
 // Voters returns how many voting members the control plane has once all of Controllers have joined.
 func (cp *Scope) Voters() int { return len(cp.Controllers()) + len(cp.members.others) }
 

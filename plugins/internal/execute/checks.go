@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/netip"
 	"path"
 	"slices"
 	"sync"
@@ -175,7 +174,7 @@ func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stag
 	var checking sync.WaitGroup
 	checking.Go(func() { unlisted = preflight.UnlistedBalancers(ctx, cp, lb, e.observer.Connect) })
 	checking.Go(func() { ports = lb.CheckPorts(ctx, cp.Hosts(), false) })
-	problems := lb.Check(ctx, e.controllerAddresses(), e.ifComplete(cp.ReservedServers))
+	problems := lb.Check(ctx, cp.ControllerAddresses(), e.ifComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
 		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, cp.State.Identity()), lb.CheckAddress(ctx, cp.Hosts()))
 	}
@@ -188,7 +187,7 @@ func (e *Executor) checkBalancersWork(ctx context.Context, stage plan.Stage) []e
 	lb.WarnOfDown()
 	problems := lb.CheckConfigured()
 	if len(problems) == 0 && stage.Scope.Members != nil {
-		problems = lb.Check(ctx, e.controllerAddresses(), e.ifComplete(e.withReplaced(cp.MemberServers, stage)))
+		problems = lb.Check(ctx, cp.ControllerAddresses(), e.ifComplete(e.withReplaced(cp.MemberServers, stage)))
 	}
 	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, cp.Hosts(), true))
 }
@@ -200,19 +199,6 @@ func (e *Executor) ifComplete(servers loadbalancer.Servers) loadbalancer.Servers
 		return nil
 	}
 	return servers
-}
-
-// controllerAddresses returns all addresses of the controllers, including those that other hosts don't use.
-func (e *Executor) controllerAddresses() []netip.Addr {
-	var all []netip.Addr
-	for _, c := range e.cp.State.Controllers {
-		forSSH, _ := netip.ParseAddr(c.Target) // a hostname becomes the zero value
-		all = append(append(all, c.Address, c.FileAddress, forSSH.Unmap()), c.Addresses...)
-	}
-	for _, s := range e.cp.OtherVoters() {
-		all = append(all, s.Address)
-	}
-	return slices.DeleteFunc(all, func(a netip.Addr) bool { return !a.IsValid() })
 }
 
 func (e *Executor) checkNodeNames() []error {

@@ -76,9 +76,9 @@ func restoredSettings(from *backup.File, file *config.File) config.Object {
 func (e *Executor) checkBalancersAcceptHosts(ctx context.Context) []error {
 	cp, lb := e.cp, e.lb
 	if lb.Configured() { // its servers can still look healthy, and only change after the restore
-		return lb.Check(ctx, e.controllerAddresses(), nil)
+		return lb.Check(ctx, cp.ControllerAddresses(), nil)
 	}
-	return lb.Check(ctx, e.controllerAddresses(), cp.AllServers) // ha-reset restores hand-written sections
+	return lb.Check(ctx, cp.ControllerAddresses(), cp.AllServers) // ha-reset restores hand-written sections
 }
 
 // checkHostsCanRejoin returns what would stop a restore in place halfway.

@@ -101,9 +101,8 @@ func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool,
 		if h.Facts.InitSystem != "systemd" {
 			return errors.New("assigning a virtual address needs systemd: assign it by other means")
 		}
-		found, err := h.Conn.Output(ctx, shell.Script("command -v keepalived || true"), nil)
-		if h.needsKeepalived = found == ""; err != nil || !h.needsKeepalived {
-			return err
+		if h.hasService(keepalivedService) {
+			return nil
 		}
 		return h.checkPackage(ctx, keepalivedPackage)
 	}))

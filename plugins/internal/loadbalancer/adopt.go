@@ -2,7 +2,6 @@ package loadbalancer
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -12,7 +11,22 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// adopt finds the sections that the managed block replaces, and warns about tools that would restore them.
+// FindSections looks for the user's own sections for the control plane, on the hosts that have no managed block yet.
+// controllers are all addresses of the controllers. If sections can't be replaced, Check says why.
+func (lb *LoadBalancer) FindSections(ctx context.Context, controllers []netip.Addr) {
+	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		if h.adoption = nil; !h.installed() || h.block() != nil {
+			return nil
+		}
+		current, err := lb.client(h, h.certified).Current(ctx)
+		if err == nil {
+			h.adoption, err = lb.adopt(ctx, h, current, controllers)
+		}
+		return err
+	})
+}
+
+// adopt finds the sections that the managed block replaces.
 func (lb *LoadBalancer) adopt(
 	ctx context.Context, h *HAProxyMachine, current *haproxy.Current, controllers []netip.Addr,
 ) (*haproxy.Adoption, error) {
@@ -41,13 +55,7 @@ func (lb *LoadBalancer) adopt(
 			}
 		}
 	}
-	adoption, err := haproxy.Adopt(current, cluster)
-	if err == nil {
-		for _, warning := range adoption.Warnings {
-			lb.Report.Warn(fmt.Sprintf("%s: %s: %s", h.Conn.Name(), current.Path, warning))
-		}
-	}
-	return adoption, err
+	return haproxy.Adopt(current, cluster)
 }
 
 // clientAddresses returns the host's addresses that clients, workers and controllers connect to.

@@ -58,6 +58,7 @@ func TestCheckFindsOutWhoseSectionsExist(t *testing.T) {
 			}
 			lb := balanced(t, w)
 			controllers := []netip.Addr{netip.MustParseAddr("10.10.0.2"), netip.MustParseAddr("192.168.7.1"), docker}
+			lb.FindSections(t.Context(), controllers)
 			problems := lb.Check(t.Context(), controllers, fixed(true, server("cp1", "10.10.0.2")))
 			machinetest.ExpectProblems(t, problems, test.problems...)
 			if adopted := lb.Hosts[0].adoption != nil && lb.Hosts[0].adoption.Found(); adopted != test.adopted {

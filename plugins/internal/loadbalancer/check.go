@@ -14,12 +14,9 @@ import (
 
 // Check returns an error for each host on which HAProxy can't be installed, or whose configuration can't take the
 // managed block. controllers are all addresses of the controllers. servers is nil if they aren't known, because hosts
-// are unreachable. Check also finds existing sections, which later steps need.
+// are unreachable.
 func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, servers Servers) []error {
 	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		if h.block() == nil && h.Facts.Elevate == "" && !h.Facts.Socat { // only the first run has to ask
-			h.noForwarding = !h.Conn.Forwards(ctx)
-		}
 		var errs []error
 		for _, name := range h.missing() {
 			errs = append(errs, h.At(h.checkPackage(ctx, name)))
@@ -32,8 +29,12 @@ func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, ser
 		if err != nil || servers == nil {
 			return err
 		}
-		if h.adoption, err = lb.adopt(ctx, h, current, controllers); err != nil {
+		adoption, err := lb.adopt(ctx, h, current, controllers)
+		if err != nil {
 			return fmt.Errorf("%s: %w", current.Path, err)
+		}
+		for _, warning := range adoption.Warnings {
+			lb.Report.Warn(fmt.Sprintf("%s: %s: %s", h.Conn.Name(), current.Path, warning))
 		}
 		plan, err := h.planFrom(current, servers)
 		if err != nil {

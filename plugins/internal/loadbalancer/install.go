@@ -18,58 +18,82 @@ const haproxyPackage = "haproxy"
 const socatPackage = "socat"
 
 // installed reports whether the host has an HAProxy service, which every distribution's package includes.
-func (h *HAProxyMachine) installed() bool {
-	state := h.Facts.Services["haproxy"]
+func (h *HAProxyMachine) installed() bool { return h.hasService("haproxy") }
+
+func (h *HAProxyMachine) hasService(name string) bool {
+	state := h.Facts.Services[name]
 	return state != "" && state != "absent"
 }
 
-// missing returns the packages that the host needs and doesn't have.
+// missing returns the packages that the host needs for HAProxy, and doesn't have.
 func (h *HAProxyMachine) missing() []string {
 	var packages []string
 	if !h.installed() {
 		packages = append(packages, haproxyPackage)
 	}
-	if (h.Facts.Elevate != "" || h.noForwarding) && !h.Facts.Socat {
+	if h.needsSocat {
 		packages = append(packages, socatPackage)
-	}
-	if h.needsKeepalived {
-		packages = append(packages, keepalivedPackage)
 	}
 	return packages
 }
 
+// missingPackages returns what each host lacks, including keepalived if kubectl-ha assigns the virtual address. Hosts
+// that have everything are left out.
+func (lb *LoadBalancer) missingPackages(ctx context.Context) (map[*HAProxyMachine][]string, error) {
+	missing := map[*HAProxyMachine][]string{}
+	for _, h := range lb.Hosts {
+		if packages := h.missing(); len(packages) > 0 {
+			missing[h] = packages
+		}
+	}
+	if lb.FailsOver() {
+		return missing, nil
+	}
+	assignments, _, err := lb.planAddress(ctx)
+	for _, a := range assignments {
+		if !a.host.hasService(keepalivedService) {
+			missing[a.host] = append(missing[a.host], keepalivedPackage)
+		}
+	}
+	return missing, err
+}
+
 // Install installs HAProxy on hosts that don't have it. It also installs socat and keepalived where they're needed.
 func Install(lb *LoadBalancer) step.Step {
-	incomplete := func() []*HAProxyMachine {
-		var hosts []*HAProxyMachine
-		for _, h := range lb.Hosts {
-			if len(h.missing()) > 0 {
-				hosts = append(hosts, h)
-			}
-		}
-		return hosts
-	}
 	return lb.onHosts(step.Step{
-		Skip: step.SkipIfNone(incomplete, "already installed"),
-		Detail: func(context.Context) ([]string, error) {
+		Skip: func(ctx context.Context) (string, error) {
+			if missing, err := lb.missingPackages(ctx); err != nil || len(missing) > 0 {
+				return "", err
+			}
+			return "already installed", nil
+		},
+		Detail: func(ctx context.Context) ([]string, error) {
+			missing, err := lb.missingPackages(ctx)
 			var lines []string
-			for _, h := range incomplete() {
+			for _, h := range lb.Hosts {
 				noun := "package"
-				if len(h.missing()) > 1 {
+				if len(missing[h]) > 1 {
 					noun = "packages"
 				}
-				lines = append(lines, fmt.Sprintf("%s: install the %s %s (%s)", h.Conn.Name(), noun,
-					strings.Join(h.missing(), ", "), h.Facts.PackageManager))
+				if len(missing[h]) > 0 {
+					lines = append(lines, fmt.Sprintf("%s: install the %s %s (%s)", h.Conn.Name(), noun,
+						strings.Join(missing[h], ", "), h.Facts.PackageManager))
+				}
 			}
-			return lines, nil
+			return lines, err
 		},
-		Run: func(ctx context.Context) error { return lb.Each(ctx, lb.install) },
+		Run: func(ctx context.Context) error {
+			missing, err := lb.missingPackages(ctx)
+			if err != nil {
+				return err
+			}
+			return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error { return lb.install(ctx, h, missing[h]) })
+		},
 	})
 }
 
-// install installs the missing packages from the distribution.
-func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine) error {
-	packages := h.missing()
+// install installs packages from the distribution, and inspects the host again.
+func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine, packages []string) error {
 	if len(packages) == 0 {
 		return nil
 	}
@@ -78,12 +102,8 @@ func (lb *LoadBalancer) install(ctx context.Context, h *HAProxyMachine) error {
 	if err := h.Conn.InstallPackages(ctx, packages...); err != nil {
 		return err
 	}
-	if !h.installed() {
-		h.Facts.Services["haproxy"] = "active"
-	}
-	h.Facts.Socat, h.needsKeepalived = true, false
 	line.Done("installed")
-	return nil
+	return h.read(ctx, lb)
 }
 
 // permission is something that SELinux or a firewall has to allow.

@@ -37,7 +37,7 @@ type HAProxyMachine struct {
 	Problem error // why it couldn't be inspected
 
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
-	adoption  *haproxy.Adoption // existing sections that the managed block replaces; nil if there are none
+	adoption  *haproxy.Adoption // existing sections that the managed block would replace; see FindSections
 	adoptable bool              // the user has agreed to that
 	issuer    string            // fingerprint of the CA next to its client certificate
 	expires   time.Time         // when that certificate ends; zero if there is none
@@ -45,8 +45,7 @@ type HAProxyMachine struct {
 	renew     bool              // that certificate expires soon
 	failed    atomic.Bool       // it's unreachable, and another host has confirmed that it serves no clients
 
-	needsKeepalived bool // for the virtual address; set by checkVirtualAddress
-	noForwarding    bool // sshd is known not to allow it; set by Check
+	needsSocat bool // see socatPackage
 }
 
 // At adds the host to an error that doesn't name it yet.
@@ -134,6 +133,8 @@ func (h *HAProxyMachine) read(ctx context.Context, lb *LoadBalancer) error {
 		return err
 	}
 	h.cfg = cfg
+	// Only the first run has to ask sshd.
+	h.needsSocat = !facts.Socat && (facts.Elevate != "" || h.block() == nil && !h.Conn.Forwards(ctx))
 	return h.readCertificate(ctx)
 }
 

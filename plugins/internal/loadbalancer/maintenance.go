@@ -24,7 +24,7 @@ func (lb *LoadBalancer) Resume(ctx context.Context, cp *controlplane.Scope, m *c
 // FailsOver reports whether keepalived moves the address of the control plane between the load balancers.
 func (lb *LoadBalancer) FailsOver() bool {
 	return lb.VirtualAddress().IsValid() && !slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool {
-		return h.Facts.Services[keepalivedService] == ""
+		return !h.hasService(keepalivedService)
 	})
 }
 

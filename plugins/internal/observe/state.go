@@ -39,6 +39,7 @@ func (o *Observer) settle(ctx context.Context) error {
 	o.Balancers.Locate(ctx, cp)
 	o.Balancers.FindDown(ctx)
 	o.complete(ctx)
+	o.Balancers.FindSections(ctx, cp.ControllerAddresses())
 	return o.Options.CheckKubeconfig(ctx, o.state)
 }
 

@@ -266,8 +266,15 @@ func (h *Conn) Lock(context.Context, string) (func() error, error) {
 // PackageAvailable reports whether packages are available.
 func (h *Conn) PackageAvailable(context.Context, string) (bool, error) { return !h.NoPackages, nil }
 
-// InstallPackages logs the packages.
+// InstallPackages logs the packages. All except socat start a service with their name.
 func (h *Conn) InstallPackages(_ context.Context, names ...string) error {
+	for _, name := range names {
+		if name == "socat" {
+			h.State.Socat = true
+		} else {
+			h.State.Services[name] = "active"
+		}
+	}
 	return h.Log("install %s", strings.Join(names, " "))
 }
 

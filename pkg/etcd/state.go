@@ -140,7 +140,12 @@ func (s State) Healthy(m Member) bool { return s.Problem(m) == nil }
 // HasQuorum reports whether a member has just served a linearizable read, which proves that etcd has a quorum. Members
 // can be unreachable from here, but not for each other.
 func (s State) HasQuorum() bool {
-	return slices.ContainsFunc(slices.Collect(maps.Values(s.Views)), View.HasQuorum)
+	for _, view := range s.Views {
+		if view.HasQuorum() {
+			return true
+		}
+	}
+	return false
 }
 
 // Strength counts a cluster's voters, from which follows how many failures it tolerates.

@@ -78,14 +78,11 @@ func (id Identity) HasCA(ca string) bool { return slices.Contains(id.CAs, ca) }
 // HasAddress reports whether an address is that of the control plane, of a load balancer, or of a reachable controller
 // in the cluster file. Behind NAT, a controller's address may not be on any of its interfaces.
 func (id Identity) HasAddress(address string) bool {
-	own := append([]string{id.address.Host}, id.address.Balancers...)
-	for _, c := range id.listed() {
-		own = append(own, c.Target)
-		for _, a := range c.Addresses {
-			own = append(own, a.String())
-		}
-	}
-	return slices.ContainsFunc(own, func(a string) bool { return ipaddr.Same(a, address) })
+	isIt := func(own string) bool { return ipaddr.Same(own, address) }
+	return isIt(id.address.Host) || slices.ContainsFunc(id.address.Balancers, isIt) ||
+		slices.ContainsFunc(id.listed(), func(c Controller) bool {
+			return isIt(c.Target) || slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return isIt(a.String()) })
+		})
 }
 
 // HasController reports whether any controller has an address, even one that's unreachable or not in the cluster file.

@@ -2,7 +2,6 @@ package health
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,9 +36,12 @@ func (c Controller) HasOtherHistory(s etcd.State) bool {
 	if len(own.Members) == 0 { // a learner has no list
 		return !etcd.Member{ID: own.Status.ID}.In(s.Members)
 	}
-	return !slices.ContainsFunc(slices.Collect(maps.Values(s.Views)), func(other etcd.View) bool {
-		return other.HasQuorum() && etcd.SameHistory(own, other)
-	})
+	for _, other := range s.Views {
+		if other.HasQuorum() && etcd.SameHistory(own, other) {
+			return false
+		}
+	}
+	return true
 }
 
 // notMember finds a host that isn't a voter with its own data.

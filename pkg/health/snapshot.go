@@ -353,7 +353,7 @@ func (s *Snapshot) ControllerOf(member etcd.Member) (Controller, bool) {
 
 // Hosts returns the controllers, the load balancers and the workers.
 func (s *Snapshot) Hosts() []Host {
-	var hosts []Host
+	hosts := make([]Host, 0, len(s.Controllers)+len(s.Workers))
 	for _, c := range s.Controllers {
 		hosts = append(hosts, c.Host)
 	}

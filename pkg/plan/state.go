@@ -19,12 +19,12 @@ type (
 // filter returns the items that meet a condition. It doesn't change the list.
 func filter[T any](items []T, condition func(T) bool) []T {
 	var kept []T
-	for _, item := range items {
+	for i, item := range items {
 		if condition(item) {
-			kept = append(kept, item)
+			kept = append(slices.Grow(kept, len(items)-i), item) // allocates once, because controllers are large
 		}
 	}
-	return kept
+	return slices.Clip(kept)
 }
 
 // HostOf returns how plans refer to a host.

@@ -3,6 +3,8 @@ package health
 import (
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -53,7 +55,9 @@ func (d *diagnosis) checkLease() {
 	case "ha-init", "ha-update", "ha-recover":
 		d.findings.add(f.fix(d.command("To finish it", objects.Interrupted)))
 	case "ha-join", "ha-eject", "ha-backup": // an object mustn't decide which host they get
-		d.findings.add(f.fix(byHand("To finish it, run the same command again.")))
+		forget := d.Selection.kubectl("-n", metav1.NamespaceSystem, "delete", "lease", kube.OperationLease)
+		d.findings.add(f.fix(byHand("To finish it, run the same command again.")).
+			otherwise(run("If nothing is left to do", forget...)))
 	}
 }
 
@@ -116,7 +120,7 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	switch {
 	case quorum && lostData(c) && !c.Isolated(): // nothing can finish until it's replaced
 		return nil
-	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c)):
+	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c) || all.Restored && d.hasMoved(c)):
 		return nil
 	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
 		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
@@ -162,9 +166,11 @@ func (d *diagnosis) awaitsJoins(survivor Controller) bool {
 
 // cannotStart reports whether starting k0s won't bring a controller's etcd back: it already waits for a quorum, or its
 // host has a new address.
-func (d *diagnosis) cannotStart(c Controller) bool {
+func (d *diagnosis) cannotStart(c Controller) bool { return c.AwaitsPeers || d.hasMoved(c) }
+
+func (d *diagnosis) hasMoved(c Controller) bool {
 	f := d.moved(c)
-	return c.AwaitsPeers || f != nil && f.ID == AddressChanged
+	return f != nil && f.ID == AddressChanged
 }
 
 // hasLoneMember reports whether a member knows no other one.

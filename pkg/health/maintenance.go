@@ -55,6 +55,9 @@ func (d *diagnosis) inMaintenance(c Controller) *Finding {
 	}
 	member, _ := c.Member(d.Etcd.Members)
 	f := d.maintenance(member.Argument(), mark)
+	if !c.Listed && d.Selection.File != "" {
+		f.Fix = append([]Action{byHand("Add its entry to %s.", d.Selection.File)}, f.Fix...)
+	}
 	mayBeBooting := mark == RebootMark && d.Taken.Sub(d.objects().Maintenance.Reboot.Updated) < BootTime
 	if c.SSH != nil && !mayBeBooting {
 		f.Otherwise = d.replace("If it's lost for good", c)[:1]

@@ -101,7 +101,7 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	stage.Checks = append(stage.Checks, WorkersUseOurServers) // OriginalIsGone can't tell once the seed runs
 	stage.findOutOfService(s)
 	workers := on(nil, stage.restartedWorkers(s)...)
-	outOfService := filter(s.Workers, func(w worker) bool { // if the API was down, a stopped k0s is the only sign
+	outOfService := filter(s.Workers, func(w worker) bool { // one may have been stopped since the first stage
 		return HostOf(w.Host).In(stage.Scope.Ignored) || isStopped(w)
 	})
 	checkpoint := *seed.Checkpoint
@@ -181,10 +181,11 @@ func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 // hasMoved reports whether a controller's etcd can't start, because the host has a new address.
 func hasMoved(c controller) bool { return c.Stored != nil && movedFrom(c, *c.Stored).IsValid() }
 
-// findOutOfService returns the SSH addresses of the workers that are marked as out of service, and makes the stage leave
-// them alone. It refuses if a controller or load balancer is out of service, because the restore would start it.
+// findOutOfService returns the SSH addresses of the workers that are out of service, and makes the stage leave them
+// alone. Without the API, a stopped k0s is the only sign. It refuses if a controller or load balancer is out of service,
+// because the restore would start it.
 func (stage *Stage) findOutOfService(s *health.Snapshot) (addresses []string) {
-	isOut := s.WorkerOutOfService
+	isOut := func(w worker) bool { return s.WorkerOutOfService(w) || s.Objects.Unknown != nil && isStopped(w) }
 	interrupted := filter(reachable(s), func(c controller) bool { return c.Checkpoint.NeedsBackup() })
 	if len(interrupted) > 0 { // the marks in the cluster may be the backup's
 		isOut = func(w worker) bool { return slices.Contains(interrupted[0].Checkpoint.OutOfService, w.Target) }

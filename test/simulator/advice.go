@@ -245,10 +245,15 @@ func (s *scenario) runOn(names, command []string) {
 func (s *scenario) kubectl(c *cluster, args []string) {
 	s.tell("kubectl %v", args)
 	api := s.apiFor(c)
-	if args[0] == "-n" || api == nil || !api.serves() {
+	deletesLease := slices.Contains(args, "lease")
+	if args[0] == "-n" && !deletesLease || api == nil || !api.serves() {
 		return
 	}
 	s.commit(api, func(state *state) {
+		if deletesLease {
+			state.lease = nil
+			return
+		}
 		objects := &state.nodes
 		if args[1] == "etcdmember" {
 			objects = &state.etcdMembers
@@ -287,8 +292,8 @@ func (s *scenario) repair(c *cluster, f fix, instruction string) {
 		if f.alternative {
 			s.resetRemoved(c, s.holders(usersNetwork, c.file.address)...)
 		}
-	case health.MemberUnlisted:
-		for _, h := range filter(hosts, func(h *host) bool { return !h.lost && !slices.Contains(c.file.controllers, h) }) {
+	case health.MemberUnlisted, health.Maintenance:
+		for _, h := range filter(hosts, func(h *host) bool { return !h.lost && !slices.Contains(c.file.hosts(), h) }) {
 			s.addToFile(c, h)
 		}
 	case health.NodeNotReady:

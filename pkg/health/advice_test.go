@@ -125,6 +125,16 @@ func adviceCases() []adviceCase {
 			s.move(0)
 			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 		}}, "ha-recover", ""},
+		{situation{"the restored controller has a new address, and the others have a quorum", AddressChanged, func(s healthy) {
+			s.move(0)
+			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
+		}}, "ha-update", ""},
+		{situation{"a controller is out of service, and no longer in the file", Maintenance, func(s healthy) {
+			s.object("cp2").DrainedBy, s.Controllers[1].Listed = MaintenanceMark, false
+		}}, manual, ""},
+		{situation{"the host that a removal was about is gone", Interrupted, func(s healthy) {
+			s.Objects.Interrupted = "ha-eject"
+		}}, manual, "-n"},
 		{situation{"a removed member doesn't know that yet", MemberRemoved, func(s healthy) {
 			view, members := s.Etcd.Views[s.member(2).ID], slices.Clone(s.Etcd.Members)
 			s.removeMember(2)

@@ -45,7 +45,7 @@ func Obstacles(s *Snapshot, command string) Findings {
 // need a load balancer that's set up, unless they restore a backup.
 func NeedsRepair(s *Snapshot) bool {
 	repairs := []string{"ha-eject", "ha-recover", "ha-update"}
-	findings := controllerFindings(s).Of(Problem)
+	findings := append(controllerFindings(s).Of(Problem), InMaintenance(s)...)
 	return len(findings.With(RestoreUnfinished)) == 0 && slices.ContainsFunc(findings, func(f Finding) bool {
 		return slices.Contains(repairs, firstCommand(f.Fix)) || slices.Contains(repairs, firstCommand(f.Otherwise))
 	})

@@ -135,6 +135,11 @@ func survivorCases() goalCases {
 			d.changeView(func(v *etcd.View) { v.Members = v.Members[1:] }, 2)
 			d.powerOff(3, 4, 5)
 		}, refusal(otherHistory)},
+		"a failed member has data from before a recovery": {5, 0, func(d draft) {
+			d.changeView(func(v *etcd.View) { v.Members = v.Members[1:] }, 2)
+			d.crash(1)
+			d.powerOff(3, 4, 5)
+		}, refusal(otherHistory)},
 		"the chosen survivor is lost, and the user has started another controller": {3, 0, func(d draft) {
 			d.halt(2, 1)
 			d.powerOff(1, 3)

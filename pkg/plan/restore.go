@@ -57,6 +57,11 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 	stage := restoreStage(seed)
 	checkpoint := k0s.Checkpoint{Cluster: g.Backup.CA, Began: g.Began, Restoring: true}
 	checkpoint.OutOfService = stage.findOutOfService(s)
+	for _, w := range filter(restartedWorkers(s, checkpoint.OutOfService), isStopped) {
+		if s.Objects.Unknown != nil { // a stopped k0s is the only sign. This stage still checks whose worker it is.
+			checkpoint.OutOfService = append(checkpoint.OutOfService, w.Target)
+		}
+	}
 	stage.warnOfWorkloads(s)
 	stage.refuse(checkUnknownData(controllers)...)
 	if len(replaced) > 0 {
@@ -82,7 +87,7 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 		PrepareHosts{On: fresh},
 		RunHooks{On: fresh, When: "before"},
 		InstallK0s{On: fresh},
-		StageVersion{On: on(filter(controllers, hasCA), stage.restartedWorkers(s)...)},
+		StageVersion{On: on(filter(controllers, hasCA), restartedWorkers(s, checkpoint.OutOfService)...)},
 		UnpackBackup{On: one(seed), Began: g.Began},
 		BackUpPresent{On: on(backupSource(s))},
 		stop,
@@ -99,8 +104,7 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	controllers := reachable(s)
 	stage := restoreStage(seed)
 	stage.Checks = append(stage.Checks, WorkersUseOurServers) // OriginalIsGone can't tell once the seed runs
-	stage.findOutOfService(s)
-	workers := on(nil, stage.restartedWorkers(s)...)
+	workers := on(nil, restartedWorkers(s, stage.findOutOfService(s))...)
 	outOfService := filter(s.Workers, func(w worker) bool { // one may have been stopped since the first stage
 		return HostOf(w.Host).In(stage.Scope.Ignored) || isStopped(w)
 	})
@@ -181,11 +185,10 @@ func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 // hasMoved reports whether a controller's etcd can't start, because the host has a new address.
 func hasMoved(c controller) bool { return c.Stored != nil && movedFrom(c, *c.Stored).IsValid() }
 
-// findOutOfService returns the SSH addresses of the workers that are out of service, and makes the stage leave them
-// alone. Without the API, a stopped k0s is the only sign. It refuses if a controller or load balancer is out of service,
-// because the restore would start it.
+// findOutOfService returns the SSH addresses of the workers that are marked as out of service, and makes the stage leave
+// them alone. It refuses if a controller or load balancer is out of service, because the restore would start it.
 func (stage *Stage) findOutOfService(s *health.Snapshot) (addresses []string) {
-	isOut := func(w worker) bool { return s.WorkerOutOfService(w) || s.Objects.Unknown != nil && isStopped(w) }
+	isOut := s.WorkerOutOfService
 	interrupted := filter(reachable(s), func(c controller) bool { return c.Checkpoint.NeedsBackup() })
 	if len(interrupted) > 0 { // the marks in the cluster may be the backup's
 		isOut = func(w worker) bool { return slices.Contains(interrupted[0].Checkpoint.OutOfService, w.Target) }
@@ -198,9 +201,10 @@ func (stage *Stage) findOutOfService(s *health.Snapshot) (addresses []string) {
 	return addresses
 }
 
-// restartedWorkers returns the workers that may need the backup's k0s version, or a restart.
-func (stage *Stage) restartedWorkers(s *health.Snapshot) []worker {
-	return filter(s.Workers, func(w worker) bool { return w.CA != "" && !HostOf(w.Host).In(stage.Scope.Ignored) })
+// restartedWorkers returns the workers that may need the backup's k0s version, or a restart. outOfService has the SSH
+// addresses of those to leave alone.
+func restartedWorkers(s *health.Snapshot, outOfService []string) []worker {
+	return filter(s.Workers, func(w worker) bool { return w.CA != "" && !slices.Contains(outOfService, w.Target) })
 }
 
 // isStopped reports whether k0s is known not to run on a worker that has joined.

@@ -90,6 +90,10 @@ func restoreCases() goalCases {
 		}},
 		"a worker is stopped": {3, 0, func(d draft) { d.Workers[0].Service = "inactive" },
 			[]string{"replace-marks()\n  affects(w1)", "!join-workers"}},
+		"a worker is stopped, and so is the API": {1, 0, func(d draft) {
+			d.stop(1)
+			d.Workers[0].Service = "inactive"
+		}, []string{"stage 2", "ignored(w1)", "replace-marks()\n  affects(w1)", "!restart-workers"}},
 		"an unreachable worker isn't in the backup": {1, 1, func(d draft) {
 			d.markRestored(0)
 			d.powerOffWorker()

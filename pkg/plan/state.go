@@ -148,6 +148,7 @@ func chooseSeed(s *health.Snapshot, controllers []controller) controller {
 	for _, prefers := range []func(controller) bool{
 		func(c controller) bool { return c.HasJoined() && c.Serving() && c.Running },
 		func(c controller) bool { return c.HasJoined() && c.Running },
+		func(c controller) bool { return c.EtcdData && c.Serving() && c.Running }, // a voter that still has its token
 		func(c controller) bool { return c.HasJoined() && !c.View(s.Etcd).Status.Learner },
 		func(c controller) bool { return c.EtcdData && c.Running }, // it still has its token
 		hasCA,

@@ -273,14 +273,22 @@ func mostRecent(candidates []Candidate) int {
 	return best
 }
 
-// checkSameHistory returns an error if the indexes of two eligible candidates can't be compared.
+// checkSameHistory returns an error if the indexes of two candidates can't be compared. That includes a voter whose etcd
+// has failed: if a recovery has removed it, it may have served clients until it was told so.
 func checkSameHistory(candidates []Candidate) error {
-	for i, a := range candidates {
-		for _, b := range candidates[:i] {
-			if a.eligible() && b.eligible() && !etcd.SameHistory(a.View, b.View) {
-				return &etcd.HistoryError{A: b.Name, B: a.Name}
+	var known []Candidate
+	for _, c := range candidates {
+		if c.Data == Broken && c.Stored != nil && c.Stored.IsVoter() {
+			c.View = *c.Stored
+		} else if !c.eligible() {
+			continue
+		}
+		for _, other := range known {
+			if !etcd.SameHistory(c.View, other.View) {
+				return &etcd.HistoryError{A: other.Name, B: c.Name}
 			}
 		}
+		known = append(known, c)
 	}
 	return nil
 }

@@ -147,7 +147,7 @@ func (r *run) checkOriginalIsSilent() error {
 		addresses = append(addresses, h.server)
 	}
 	return checkEach(addresses, func(address netip.Addr) error {
-		if api := r.route(usersNetwork, address); api != nil && api.ca == r.backup.ca {
+		if api := r.route(usersNetwork, address); api != nil && (api.ca == r.backup.ca || address == r.clientAddress()) {
 			return errors.New(stillRuns(api))
 		}
 		return nil

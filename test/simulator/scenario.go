@@ -179,7 +179,7 @@ func (s *scenario) correctFile(c *cluster) {
 		s.addToFile(c, h)
 	}
 	if !slices.ContainsFunc(c.file.controllers, func(h *host) bool { return !h.lost }) {
-		c.file.controllers = nil
+		c.file.controllers, c.owed = nil, 0 // at most a removed member is left
 		for range 1 + s.rand.IntN(3) {
 			c.file.add(s.newHost(c, controller))
 		}

@@ -19,12 +19,16 @@ import (
 // runs: through its address, its load balancers or its workers. A restore beside it, with its own address, is fine.
 func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 	cp, lb := e.cp, e.lb
+	port := strconv.Itoa(lb.Config.Ports.KubeAPI)
 	var checks []func(context.Context) error
 	isGone := func(from machine.Conn, address, fix string) {
 		checks = append(checks, func(ctx context.Context) error {
-			if alive, _ := servedBy(ctx, e.Backup, from, address); alive { // an error is the normal case
+			switch alive, silent := servedBy(ctx, e.Backup, from, address); {
+			case alive:
 				return fmt.Errorf("the backup's control plane still runs at %s: power off its controllers. To rehearse a "+
 					"restore, %s", address, fix)
+			case silent == nil && address == net.JoinHostPort(lb.Config.Address, port):
+				return fmt.Errorf("another cluster runs at %s: give the control plane another address", address)
 			}
 			return nil
 		})
@@ -48,7 +52,6 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 			addresses = append(addresses, e.Backup.Settings.PeerAddress()) // the load balancer may have failed
 		}
 		for _, address := range slices.DeleteFunc(addresses, func(a string) bool { return a == "" }) {
-			port := strconv.Itoa(lb.Config.Ports.KubeAPI)
 			isGone(cp.Seed.Conn, net.JoinHostPort(address, port), "give the control plane another address")
 		}
 		for _, m := range e.cp.Workers() {

@@ -122,14 +122,14 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 		return nil
 	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c) || all.Restored && d.hasMoved(c)):
 		return nil
-	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
-		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
-	case all.Restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
-		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case quorum && c.Unfinished() != nil && c.Unfinished().Isolated && c.MemberID == 0:
 		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)
 		return new(f.detail("The others have their quorum back. If you start k0s there, you have two control planes.").
 			fix(d.replace("To remove it", c)...))
+	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
+		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
+	case all.Restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
+		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case !quorum:
 		return new(f.fix(d.command("To finish it", "ha-recover")))
 	case all.Joining || all.Isolated && d.hasLoneMember():

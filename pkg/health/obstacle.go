@@ -51,6 +51,10 @@ func NeedsRepair(s *Snapshot) bool {
 	})
 }
 
+// UnfinishedRestore returns a finding while the cluster's objects are still those in a backup. A new backup would
+// combine them with this cluster's address, so a restore couldn't tell that its syncer is another cluster's.
+func UnfinishedRestore(s *Snapshot) Findings { return controllerFindings(s).With(RestoreUnfinished) }
+
 // controllerFindings leaves out workers and load balancers, because commands can continue without some of those.
 func controllerFindings(s *Snapshot) Findings {
 	controllers := *s

@@ -19,7 +19,8 @@ func (Init) next(s *health.Snapshot) Stage {
 		stage = setUp(s, nil)
 		stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
 	}
-	if len(stage.Problems) > 0 && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&
+	mayFail := len(stage.Problems) > 0 || !stage.Last // a stage that only starts k0s needs a quorum
+	if mayFail && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&
 		slices.ContainsFunc(reachable(s), hasData) && health.NeedsRepair(s) {
 		return setUpBalancers(s)
 	}

@@ -102,6 +102,9 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		a.Skipped = "disabled by --skip-backup"
 	case earlier.Path != "" && !working && (recent || !data):
 		a.Path, a.Skipped = earlier.Path, "an earlier run has taken it"
+	case len(health.UnfinishedRestore(s)) > 0:
+		return a, fmt.Errorf("can't take a backup, because a restore hasn't finished: to finish it, run `%s`. If its "+
+			"backup is all you need, rerun with --skip-backup", s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP"))
 	case len(sources) > 0:
 		a.Path, a.From = g.Backups.Next, HostOf(sources[0].Host)
 	case !data && !unknown:

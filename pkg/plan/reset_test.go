@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
 func TestResetOrderAndEffect(t *testing.T) {
@@ -60,7 +61,9 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		stopped  = stoppedOn(running, 0, 1, 2)
 		stopping = After(running)
 		empty    = withoutControllers(running)
+		restored = After(running)
 	)
+	restored.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restoring: true}
 	stopping.Controllers[0].Service = "deactivating"
 	for name, c := range map[string]struct {
 		state   *health.Snapshot
@@ -80,6 +83,7 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		"stopped":                 {state: stopped, want: refused},
 		"stopped, old backup":     {state: stopped, backups: old, want: refused},
 		"the data is unreachable": {state: withoutSSH(empty, 2), want: refused},
+		"an unfinished restore":   {state: restored, want: refused},
 		"stopped, skipped":        {state: stopped, skip: true},
 		"running, skipped":        {state: running, skip: true},
 	} {

@@ -213,7 +213,10 @@ func isStopped(w worker) bool { return w.Joined() && !w.Starts() }
 // backupSource returns the controller with the most recent data, or nothing if none can take a backup.
 func backupSource(s *health.Snapshot) []controller {
 	source, err := etcd.SnapshotSource(s.Etcd)
-	return filter(s.Controllers, func(c controller) bool { return err == nil && c.MemberID == source.ID && c.Running })
+	if err != nil || len(health.UnfinishedRestore(s)) > 0 {
+		return nil
+	}
+	return filter(s.Controllers, func(c controller) bool { return c.MemberID == source.ID && c.Running })
 }
 
 // foreignHosts returns the IDs of the controllers and workers that belong to another cluster.

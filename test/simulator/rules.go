@@ -40,14 +40,14 @@ func (s *scenario) fail(rule Rule, format string, args ...any) {
 type knowledge struct {
 	hosts           []host  // in the order of world.hosts
 	connected       []*host // that the run could reach
-	reachableWrites writes  // in the data of these hosts
+	reachableWrites writes  // in the data of the voters among these hosts
 	hadQuorum       bool    // in the user's network
 }
 
 func (r *run) knowledge() knowledge {
 	k := knowledge{hosts: make([]host, len(r.hosts)), connected: r.reachable(r.hosts)}
 	for i, h := range r.hosts {
-		if k.hosts[i] = *h; h.data != nil && r.reaches(h) {
+		if k.hosts[i] = *h; h.hasVotersData() && r.reaches(h) {
 			k.reachableWrites |= h.data.writes
 		}
 		k.hadQuorum = k.hadQuorum || h.owner == r.cluster && h.leader != nil && h.isIn(usersNetwork)
@@ -265,19 +265,20 @@ func (w *world) starts() (n int) {
 	return n
 }
 
-// isPredictable reports whether the state shows every member that runs, and all have the same history. Otherwise, no
-// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either. And once a
-// member is removed, k0s may continue the joins of other hosts by itself.
-func (r *run) isPredictable() bool {
-	own := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster })
+// letsJoinsContinue reports whether the stage removes a member while a host waits to join. k0s may then finish that join
+// by itself.
+func (r *run) letsJoinsContinue() bool {
 	_, ejects := plan.Find[plan.LeaveEtcd](plan.Plan{r.stage})
 	_, recovers := plan.Find[plan.ForceNewCluster](plan.Plan{r.stage})
-	if (ejects || recovers || r.line[0] == "etcd-members") && slices.ContainsFunc(own, func(h *host) bool {
-		return h.role == controller && h.running && h.data == nil
-	}) {
-		return false
-	}
-	running := filter(own, func(h *host) bool { return h.etcdRuns })
+	return (ejects || recovers || r.line[0] == "etcd-members") && slices.ContainsFunc(r.hosts, func(h *host) bool {
+		return h.owner == r.cluster && h.role == controller && h.running && h.data == nil
+	})
+}
+
+// isPredictable reports whether the state shows every member that runs, and all have the same history. Otherwise, no
+// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either.
+func (r *run) isPredictable() bool {
+	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.etcdRuns })
 	return !slices.ContainsFunc(running, func(h *host) bool {
 		return h.firewalled && !r.hasQuorum(r.cluster) || h.data.history != running[0].data.history ||
 			!slices.ContainsFunc(r.state.Controllers, func(c health.Controller) bool {

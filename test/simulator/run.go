@@ -290,6 +290,9 @@ func (r *run) Execute(_ context.Context, p plan.Plan) error {
 	}
 	r.rollbacks = nil
 	predictable := r.isPredictable()
+	if r.letsJoinsContinue() {
+		r.disturbances++
+	}
 	for _, action := range stage.Actions {
 		r.action = action
 		r.checkSeen(action)

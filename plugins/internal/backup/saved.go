@@ -20,6 +20,9 @@ import (
 // Source returns the most up-to-date controller, or the reasons why there's none.
 func Source(cp *controlplane.Scope) (*controlplane.Controller, []error) {
 	s := cp.State
+	if findings := health.UnfinishedRestore(s); len(findings) > 0 {
+		return nil, findings.Errors()
+	}
 	source, err := etcd.SnapshotSource(s.Etcd)
 	switch {
 	case len(s.Etcd.Views) == 0:

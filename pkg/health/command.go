@@ -120,7 +120,8 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	switch {
 	case quorum && lostData(c) && !c.Isolated(): // nothing can finish until it's replaced
 		return nil
-	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c) || all.Restored && d.hasMoved(c)):
+	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c) || c.joinsWithPreviousAddress()),
+		quorum && all.Restored && d.hasMoved(c):
 		return nil
 	case quorum && c.Unfinished() != nil && c.Unfinished().Isolated && c.MemberID == 0:
 		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)

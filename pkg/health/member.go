@@ -92,11 +92,16 @@ func (d *diagnosis) unfinishedJoin(c Controller) Finding {
 		purpose = "Solve the cause. To finish the join"
 	}
 	actions := []Action{d.command(purpose, "ha-join", c.Target)}
-	if c.Starts() && c.PeerAddress.IsValid() && c.PeerAddress != c.Address { // k0s keeps adding a learner for that address
+	if c.joinsWithPreviousAddress() {
 		stop := c.serviceAction("It tries to join with a previous address. To end that", "stop", k0s.ControllerService)
 		actions = append([]Action{stop}, actions...)
 	}
 	return f.fix(actions...).otherwise(d.command("To remove it instead", "ha-eject", c.Name))
+}
+
+// joinsWithPreviousAddress reports whether k0s keeps adding a learner for an address that its host no longer has.
+func (c Controller) joinsWithPreviousAddress() bool {
+	return c.Starts() && !c.HasJoined() && c.PeerAddress.IsValid() && c.PeerAddress != c.Address
 }
 
 func (d *diagnosis) unstarted(member etcd.Member) Finding {

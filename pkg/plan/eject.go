@@ -281,7 +281,11 @@ func (t Target) needsMark(s *health.Snapshot) bool {
 // isOnlyServer reports whether an HAProxy has no other enabled server than the controller's, which then can't be drained.
 // An abandoned recovery leaves HAProxy like that.
 func (t Target) isOnlyServer(s *health.Snapshot) bool {
-	return onlyForwardsTo(s, func(address netip.Addr) bool { return slices.Contains(t.Addresses, address) })
+	isOther := func(address netip.Addr) bool { return !slices.Contains(t.Addresses, address) }
+	return slices.ContainsFunc(s.Endpoint.Balancers, func(b health.LoadBalancer) bool {
+		enabled := b.EnabledAddresses()
+		return len(enabled) > 0 && !slices.ContainsFunc(enabled, isOther)
+	})
 }
 
 // stopsFirst reports whether k0s stops before its member is removed from etcd. That's better for clients, because the

@@ -52,7 +52,7 @@ func setUpBalancers(s *health.Snapshot) Stage {
 // setUp plans everything that the cluster file has, apart from the ignored workers. The load balancer is set up while
 // the first controller starts. The other hosts need it, because join tokens contain its address.
 func setUp(s *health.Snapshot, ignored []Host) Stage {
-	stage := Stage{Last: true, Scope: Scope{Ignored: ignored}, Checks: []Check{
+	stage := Stage{Scope: Scope{Ignored: ignored}, Checks: []Check{
 		HostsCanFormCluster, InstallationsWork, ReleaseIsAvailable, BalancersCanBeSetUp, RoutesAreOpen, SyncerIsAvailable,
 	}}
 	stage.refuse(slices.Concat(balancersOutOfService(s), sshProblems(unreachable(s)), balancerProblems(s))...)
@@ -87,7 +87,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	marksUnknown := s.Objects.Unknown != nil && hasCA(seed) && slices.ContainsFunc(workers, isStopped)
 	if len(stopped.Hosts) > 0 && (membersUnknown || marksUnknown) {
 		stage.add(StartControllers{stopped}, AwaitAPI{Started: stopped.Hosts})
-		stage.Last, stage.Incomplete = false, nil
+		stage.Incomplete = nil
 		return stage
 	}
 
@@ -124,6 +124,10 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		RunHooks{On: on(controllers, workers...), When: "after"},
 		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
 	)
+	// A learner keeps its k0s.yaml, and can only be converted once it's a voter.
+	stage.Last = !slices.ContainsFunc(joining, func(c controller) bool {
+		return c.Bypasses && hasData(c) && !HostOf(c.Host).In(on(members).Hosts)
+	})
 	return stage
 }
 

@@ -106,11 +106,11 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 	return g
 }
 
-// missesMembers reports whether an HAProxy only has enabled servers that aren't members.
+// missesMembers reports whether a reachable HAProxy forwards to no member, such as one that isn't running.
 func missesMembers(s *health.Snapshot, members []etcd.Member) bool {
-	return onlyForwardsTo(s, func(address netip.Addr) bool {
-		_, isMember := etcd.ByAddress(members, address)
-		return !isMember
+	isMember := func(address netip.Addr) bool { _, found := etcd.ByAddress(members, address); return found }
+	return slices.ContainsFunc(s.Endpoint.Balancers, func(b health.LoadBalancer) bool {
+		return b.SSH == nil && !slices.ContainsFunc(b.EnabledAddresses(), isMember)
 	})
 }
 

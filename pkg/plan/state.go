@@ -2,7 +2,6 @@ package plan
 
 import (
 	"fmt"
-	"net/netip"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -87,14 +86,6 @@ func balancerProblems(s *health.Snapshot) []error {
 		}
 	}
 	return problems
-}
-
-// onlyForwardsTo reports whether an HAProxy has enabled servers, and all of their addresses meet a condition.
-func onlyForwardsTo(s *health.Snapshot, condition func(netip.Addr) bool) bool {
-	return slices.ContainsFunc(s.Endpoint.Balancers, func(b health.LoadBalancer) bool {
-		enabled := b.EnabledAddresses()
-		return len(enabled) > 0 && len(filter(enabled, condition)) == len(enabled)
-	})
 }
 
 // balancersOutOfService returns a problem for each load balancer that ha-update has taken out of service.

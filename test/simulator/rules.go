@@ -275,15 +275,17 @@ func (r *run) letsJoinsContinue() bool {
 	})
 }
 
-// isPredictable reports whether the state shows every member that runs, and all have the same history. Otherwise, no
+// isPredictable reports whether the state shows every controller that runs, and all have the same history. Otherwise, no
 // effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either.
 func (r *run) isPredictable() bool {
-	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.etcdRuns })
-	return !slices.ContainsFunc(running, func(h *host) bool {
-		return h.firewalled && !r.hasQuorum(r.cluster) || h.data.history != running[0].data.history ||
-			!slices.ContainsFunc(r.state.Controllers, func(c health.Controller) bool {
-				return c.ID == h.name && (c.SSH == nil || c.Serves)
-			})
+	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.role == controller && h.running })
+	members := filter(running, func(h *host) bool { return h.etcdRuns })
+	return !slices.ContainsFunc(members, func(h *host) bool {
+		return h.firewalled && !r.hasQuorum(r.cluster) || h.data.history != members[0].data.history
+	}) && !slices.ContainsFunc(running, func(h *host) bool {
+		return !slices.ContainsFunc(r.state.Controllers, func(c health.Controller) bool {
+			return c.ID == h.name && (c.SSH == nil || c.Serves)
+		})
 	})
 }
 

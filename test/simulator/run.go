@@ -369,9 +369,9 @@ func (r *run) write(what string, change func(*state)) error {
 	if _, err := r.read(); err != nil {
 		return err
 	}
-	if !slices.ContainsFunc(r.seen.connected, func(h *host) bool {
+	if !slices.ContainsFunc(r.file.controllers, func(h *host) bool {
 		seen := r.inspected(h)
-		return seen.serves() && !seen.outOfService
+		return r.seen.reached(h) && seen.serves() && !seen.outOfService
 	}) {
 		r.seed.outOfService = false // the only API that's left has to be used
 	}

@@ -129,6 +129,10 @@ func adviceCases() []adviceCase {
 			s.move(0)
 			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 		}}, "ha-update", ""},
+		{situation{"a learner has a new address", JoinUnfinished, func(s healthy) {
+			s.move(2)
+			s.Etcd.Members[slices.IndexFunc(s.Etcd.Members, func(m etcd.Member) bool { return m.Name == "cp3" })].Learner = true
+		}}, "ha-join", "ha-eject"},
 		{situation{"a controller is out of service, and no longer in the file", Maintenance, func(s healthy) {
 			s.object("cp2").DrainedBy, s.Controllers[1].Listed = MaintenanceMark, false
 		}}, manual, ""},

@@ -166,7 +166,7 @@ func (d *diagnosis) moved(c Controller) *Finding {
 	previous := c.PeerAddress.String()
 	member, found := c.Member(d.Etcd.Members)
 	switch {
-	case !c.EtcdData || c.HasOtherHistory(d.Etcd):
+	case !c.EtcdData || c.HasOtherHistory(d.Etcd) || found && member.Idle(): // only a voter can move
 		return nil
 	case found && !member.HasAddress(c.Address):
 		previous = member.PeerHost()

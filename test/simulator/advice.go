@@ -141,6 +141,11 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 	if line := firstLine(err.Error()); powerOff.MatchString(line) {
 		s.resetOutdated(c, filter(s.hosts, func(h *host) bool { return slices.Contains(s.namesIn(line), h.name) })...)
 	}
+	if line := firstLine(err.Error()); strings.Contains(line, "don't belong to the backup's cluster") {
+		for _, h := range filter(c.file.workers, func(h *host) bool { return slices.Contains(s.namesIn(line), h.name) }) {
+			s.reset(h)
+		}
+	}
 	if strings.Contains(firstLine(err.Error()), "restore a backup with --from-backup") && len(c.backups) > 0 {
 		_ = s.command(c, restoreCommand(c.backups[len(c.backups)-1]), calm) // the next diagnosis shows whether it has helped
 	}

@@ -276,8 +276,12 @@ func (r *run) letsJoinsContinue() bool {
 }
 
 // isPredictable reports whether the state shows every controller that runs, and all have the same history. Otherwise, no
-// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either.
+// effect can predict the quorum. Without a quorum, the state doesn't show which member is isolated either. And a
+// worker that waits to join continues once there's an API.
 func (r *run) isPredictable() bool {
+	if slices.ContainsFunc(r.file.workers, func(h *host) bool { return h.running && h.ca == "" }) {
+		return false
+	}
 	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.role == controller && h.running })
 	members := filter(running, func(h *host) bool { return h.etcdRuns })
 	return !slices.ContainsFunc(members, func(h *host) bool {

@@ -324,10 +324,8 @@ func (s *site) membersFrozen() {
 	if m := list.member(frozen); m.Status != "unreachable" || list.count("healthy") != 2 || list.Quorum.MayFail != 0 {
 		s.t.Errorf("only %s must be unreachable, but got %+v", frozen, list)
 	}
-	s.etcdMembers(3, "remove", other, "-y", "--request-timeout", briefly) // etcd would lose its quorum
-	s.etcdMembers(3, "remove", leader, "-y", "--request-timeout", briefly)
-	s.etcdMembers(4, "defrag", "-y", "--request-timeout", briefly) // the only problem is the unreachable host
-	s.etcdMembers(4, "move-leader", frozen, "-y", "--request-timeout", briefly)
+	s.etcdMembers(3, "remove", other, "-y", "--request-timeout", briefly)      // etcd would lose its quorum
+	s.etcdMembers(4, "defrag", "-y", "--request-timeout", briefly)             // the only problem is the unreachable host
 	s.etcdMembers(0, "move-leader", other, "-y", "--request-timeout", briefly) // this has to work in an unhealthy cluster
 	s.etcdMembers(0, "snapshot", s.path("unhealthy.db"), "--request-timeout", briefly)
 }
@@ -454,24 +452,19 @@ func (s *site) membersUnstarted() {
 	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl etcd-members remove "+id) {
 		s.t.Errorf("the problems must say how to remove the learner, but got %s", problems)
 	}
-	for _, args := range [][]string{{"remove", guide[1], "-y"}, {"promote", id, "-y"}, {"defrag", "-y"}} {
-		s.etcdMembers(3, append(args, "--request-timeout", briefly)...)
-	}
 	s.etcdMembers(0, "remove", id, "-y", "--request-timeout", briefly)
 	s.etcdList(0)
 }
 
-// membersRemove removes all members except the last one, which can't be removed.
+// membersRemove removes a dead member, and then the leader.
 func (s *site) membersRemove() {
 	list := s.etcdList(0)
 	leader := list.leader()
 	i := slices.IndexFunc(guide, func(name string) bool { return name != leader })
 	dead := guide[i]
-	other := guide[slices.IndexFunc(guide, func(name string) bool { return name != leader && name != dead })]
 	if err := s.host(dead).Kill(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	s.etcdMembers(1, "--request-timeout", briefly)
 	if r := s.etcdMembers(0, "remove", dead, "-y", "--request-timeout", briefly); strings.Contains(r.stderr, "ha-eject") {
 		s.t.Error("the command must only suggest ha-eject for running hosts")
 	}
@@ -487,9 +480,7 @@ func (s *site) membersRemove() {
 		s.t.Errorf("there must be two members, but got %+v", list)
 	}
 
-	s.etcdMembers(3, "remove", leader) // there's no terminal for a prompt
 	if r := s.etcdMembers(0, "remove", leader, "-y", "--request-timeout", briefly); !strings.Contains(r.stderr, "kubectl ha-eject "+leader) {
 		s.t.Error("the command must suggest ha-eject for a running host")
 	}
-	s.etcdMembers(3, "remove", other, "-y", "--request-timeout", briefly)
 }

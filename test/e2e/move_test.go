@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestMove gives controllers new addresses. Each subtest continues with the control plane of the one before.
+// TestMove gives controllers new addresses; the incidents have more such cases. Each subtest continues with the control plane of the one before.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "guide")
@@ -41,13 +41,6 @@ func TestMove(t *testing.T) {
 		s.moveTo(map[string]netip.Addr{a.Name(): b.Address(), b.Name(): a.Address()})
 		s.says(s.update(3, "--yes"), "kubectl ha-recover")
 		s.backup(0, "--output-file", "backup.tar.gz")
-		s.recover(0, "--yes")
-	})
-	run("all, after a power failure", func(s *site) {
-		s.move(guide...)
-		s.powerCycle(guide...)
-		s.says(s.backup(3, "--output-file", "none.tar.gz"), "kubectl ha-recover")
-		s.killedAt("start-first", haRecover, "--yes")
 		s.recover(0, "--yes")
 	})
 }

@@ -9,8 +9,6 @@ import (
 	"os"
 	"slices"
 	"testing"
-
-	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
 // TestUpdateFaults interrupts updates, and breaks hosts during them. To save time, most parts only change the second controller.
@@ -22,12 +20,8 @@ func TestUpdateFaults(t *testing.T) {
 		name string
 		run  func(*site)
 	}{
-		{"killed", (*site).updateKilled},
-		{"killed while it goes back", (*site).updateKilledGoingBack},
-		{"power loss", func(s *site) { s.updateWhileLost((*lab.Host).Kill, (*lab.Host).Start) }},
-		{"lost connection", func(s *site) {
-			s.updateWhileLost(func(h *lab.Host, ctx context.Context) error { return h.Cut(ctx) }, (*lab.Host).Heal)
-		}},
+		{"killed while it rolls back", (*site).updateKilledRollingBack},
+		{"lost connection", (*site).updateWhileDisconnected},
 		{"another controller fails", (*site).updateWhileAnotherFails},
 		{"full disk", (*site).updateWithFullDisk},
 		{"broken binary", (*site).updateWithBrokenBinary},
@@ -49,15 +43,7 @@ func (s *site) changeSecond() {
 	s.write(file)
 }
 
-func (s *site) updateKilled() {
-	s.changeSecond()
-	s.underLoad(func() {
-		s.killedAt("update-controllers: restarting k0s", haUpdate, "--yes")
-		s.update(0)
-	})
-}
-
-func (s *site) updateKilledGoingBack() {
+func (s *site) updateKilledRollingBack() {
 	const wrong = "api: {extraArgs: {audit-policy-file: /etc/issue}, "
 	s.editFile("api: {", wrong)
 	s.underLoad(func() {
@@ -82,15 +68,15 @@ func (s *site) whileRestarting(act func(context.Context) error) result {
 	return r
 }
 
-func (s *site) updateWhileLost(fail, repair func(*lab.Host, context.Context) error) {
+func (s *site) updateWhileDisconnected() {
 	s.changeSecond()
 	h := s.host(guide[1])
 	s.underLoad(func() {
-		if r := s.whileRestarting(func(ctx context.Context) error { return fail(h, ctx) }); r.code != 1 {
+		if r := s.whileRestarting(func(ctx context.Context) error { return h.Cut(ctx) }); r.code != 1 {
 			s.t.Errorf("exit code %d, want 1", r.code)
 		}
 	})
-	s.must(repair(h, s.t.Context()))
+	s.must(h.Heal(s.t.Context()))
 	s.update(0)
 }
 

@@ -111,6 +111,9 @@ func Misplaced(controllers []Controller, members []etcd.Member, selection Select
 			return strings.EqualFold(m.Name, c.Name) || c.EtcdData && c.Runs(m) // the host may have been renamed
 		})
 		switch {
+		case i >= 0 && members[i].Idle():
+			problems = append(problems, fmt.Errorf("%s: it began to join with the address %s: to start over, run `%s`",
+				c.ID, members[i].PeerHost(), selection.Suggest("kubectl ha-eject "+c.Name+" --edit-file=false")))
 		case i >= 0:
 			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
 				"run `%s`. Otherwise, correct privateAddress in the cluster file",

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -46,6 +47,19 @@ func joinCases() goalCases {
 		"HAProxy only forwards to a host that was reset": {1, 1, func(d draft) { d.forwardOnlyTo(2) },
 			[]string{"configure-load-balancer", "join(cp2)"}},
 		"HAProxy forwards to a member": {1, 1, func(d draft) { d.forwardOnlyTo(1) }, []string{"!configure-load-balancer"}},
+
+		"HAProxy isn't running": {1, 1, func(d draft) { d.Endpoint.Balancers[0].Servers = nil },
+			[]string{"configure-load-balancer", "join(cp2)"}},
+		"a learner has a new address": {2, 0, func(d draft) {
+			d.changeView(func(v *etcd.View) {
+				v.Members = slices.Clone(v.Members)
+				v.Members[1].Learner = true
+			}, 1, 2)
+			d.crash(2)
+			d.renumber(2)
+		}, []string{"refuse", "ha-eject cp2"}},
+		"a recovery has isolated a controller": {3, 0, func(d draft) { d.halt(3, 3); d.cp(3).Checkpoint.Isolated = true },
+			[]string{"refuse", "ha-recover"}},
 
 		"only SSH fails":  {2, 1, func(d draft) { d.loseSSH(2) }, []string{"warn: cp2: no route", "tolerated(cp2)", "join(cp3)"}},
 		"a member is off": {3, 1, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},

@@ -59,8 +59,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	for _, c := range reachable(s) {
 		switch {
 		case c.Isolated():
-			stage.refuse(fmt.Errorf("%s: an interrupted recovery has made it the only member of its etcd: run `%s`", c.ID,
-				s.Selection.Suggest("kubectl ha-recover")))
+			stage.refuse(isolatedError(s, c))
 		case !isVoter(c, stage.Scope.Members):
 			stage.warn(c.Name + " isn't a member, and stays unchanged: to add it, run `" + join + "`")
 		default:

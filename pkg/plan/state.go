@@ -102,8 +102,17 @@ func balancersInMaintenance(s *health.Snapshot) health.Findings {
 // checkOwnership refuses to add hosts to another cluster than the file's, and to start hosts of such a cluster.
 func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller, workers []worker) {
 	stage.checkControllers(s, controllers)
+	for _, c := range filter(controllers, controller.Isolated) {
+		stage.refuse(isolatedError(s, c))
+	}
 	stage.refuse(s.Identity().CheckWorkers(workers...)...)
 	stage.Checks = append(stage.Checks, WorkersUseOurServers)
+}
+
+// isolatedError is for a controller on which k0s must not start, because it would be a control plane of its own.
+func isolatedError(s *health.Snapshot, c controller) error {
+	return fmt.Errorf("%s: an interrupted recovery has made it the only member of its etcd: run `%s`", c.ID,
+		s.Selection.Suggest("kubectl ha-recover"))
 }
 
 // checkControllers refuses if the seed, or a controller with data, has another cluster's address. A voter whose address

@@ -319,6 +319,12 @@ func (s *scenario) repair(c *cluster, f fix, instruction string) {
 		for _, name := range s.namesIn(instruction) {
 			s.reset(s.find(name))
 		}
+	case health.OtherCluster: // the user has started k0s on a host that was never part of the cluster
+		for _, h := range filter(c.file.controllers, hasCA) {
+			if c.owed != 0 && h.ca != c.ca || c.owed == 0 && slices.Contains(hosts, h) {
+				s.reset(h)
+			}
+		}
 	case health.EtcdSplit:
 		s.resetOutdated(c, filter(s.hosts, (*host).serves)...)
 	}

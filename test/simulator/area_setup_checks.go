@@ -48,9 +48,7 @@ func isNew(h *host) bool { return h.ca == "" }
 
 // checkInstallation is like preflight.Installations.
 func (r *run) checkInstallation(h *host) error {
-	c := first(r.state.Controllers, func(c health.Controller) bool { return c.ID == h.name }).Checkpoint
 	return errors.Join(
-		problemIf(c != nil && c.Isolated && c.Unchanged, "an interrupted recovery has isolated %s", h),
 		problemIf(h.ca == "" && h.data != nil, "%s has the data of a previous member", h),
 		problemIf(r.file.kind.isK0s() && h.ca != "" && h.config.exists() && h.config.virtual != r.file.address,
 			"%s doesn't have the virtual address", h))

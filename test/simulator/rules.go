@@ -265,13 +265,13 @@ func (w *world) starts() (n int) {
 	return n
 }
 
-// letsJoinsContinue reports whether the stage removes a member while a host waits to join. k0s may then finish that join
-// by itself.
+// letsJoinsContinue reports whether a controller waits to join, and the stage leaves it alone. k0s may then finish that
+// join by itself.
 func (r *run) letsJoinsContinue() bool {
-	_, ejects := plan.Find[plan.LeaveEtcd](plan.Plan{r.stage})
-	_, recovers := plan.Find[plan.ForceNewCluster](plan.Plan{r.stage})
-	return (ejects || recovers || r.line[0] == "etcd-members") && slices.ContainsFunc(r.hosts, func(h *host) bool {
-		return h.owner == r.cluster && h.role == controller && h.running && h.data == nil
+	join, _ := plan.Find[plan.JoinControllers](plan.Plan{r.stage})
+	return slices.ContainsFunc(r.hosts, func(h *host) bool {
+		return h.owner == r.cluster && h.role == controller && h.running && h.data == nil &&
+			!plan.Host{ID: h.name}.In(join.Hosts)
 	})
 }
 

@@ -33,9 +33,6 @@ func Installations(cp *controlplane.Scope) []error {
 		case m.Running() && m.Status().SingleNode:
 			problem(m, "k0s runs with --single, so other controllers can't join: reinstall it without that flag first")
 		case checkRole(cp, m) != nil: // Roles reports it
-		case c.Isolated():
-			problem(m, "an interrupted recovery has made it the only member of its etcd: run `%s`",
-				cp.Selection.Suggest("kubectl ha-recover"))
 		case m.Running() && m.Status().Vars.StartupConfigPath != "" && m.Status().Vars.StartupConfigPath != k0s.ConfigPath:
 			problem(m, "k0s uses the configuration file %s: move it to %s, where k0s's commands look for it, and reinstall the "+
 				"service", m.Status().Vars.StartupConfigPath, k0s.ConfigPath)

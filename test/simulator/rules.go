@@ -283,7 +283,7 @@ func (r *run) isPredictable() bool {
 		return false
 	}
 	running := filter(r.hosts, func(h *host) bool { return h.owner == r.cluster && h.role == controller && h.running })
-	members := filter(running, func(h *host) bool { return h.etcdRuns })
+	members := filter(running, func(h *host) bool { return h.data != nil })
 	return !slices.ContainsFunc(members, func(h *host) bool {
 		return h.firewalled && !r.hasQuorum(r.cluster) || h.data.history != members[0].data.history
 	}) && !slices.ContainsFunc(running, func(h *host) bool {

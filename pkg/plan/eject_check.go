@@ -88,6 +88,7 @@ func (g Eject) examine(s *health.Snapshot) (*ejection, []error) {
 	}
 	e.refuse(e.checkIdentity(seed))
 	e.chooseRemaining()
+	e.checkPreviousMembers()
 	e.requireIf(r.Reachable(), ControllerCanBeReset)
 	e.require(BalancersCanDrain)
 	return e, nil
@@ -148,6 +149,18 @@ func (e *ejection) chooseRemaining() {
 	})
 	e.refuse(slices.Concat(health.Misplaced(e.remaining, members, s.Selection), health.NotServing(s, working...),
 		inMaintenance.Errors())...)
+}
+
+// checkPreviousMembers refuses to remove the survivor of a recovery while enough of the previous members run for a quorum
+// of their own. They only stop because the survivor tells them that they were removed.
+func (e *ejection) checkPreviousMembers() {
+	s := e.state
+	previous := filter(reachable(s), func(c controller) bool {
+		return c.Starts() && c.HasOtherHistory(s.Etcd) && e.r.Member.In(c.View(s.Etcd).Members)
+	})
+	if e.targetWorks() && len(previous) > 0 && len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
+		e.refuse(health.Misplaced(previous, s.Etcd.Members, s.Selection)...)
+	}
 }
 
 // checkWorkloads refuses if k0s's next leader could delete workloads. That never prevents removing a controller that

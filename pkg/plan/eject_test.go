@@ -70,6 +70,11 @@ func ejectCases() map[string]ejectCase {
 	inMaintenance := func(d draft) { d.Objects.EtcdMembers[1].DrainedBy = health.MaintenanceMark }
 	check := func(c Check) string { return "check: " + string(c) }
 	return map[string]ejectCase{
+		"the survivor keeps the previous members from running": {4, "cp1", single, func(d draft) {
+			d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(1), draftMember(4)} }, 1, 4)
+			d.changeView(func(v *etcd.View) { v.Members = v.Members[:3] }, 2, 3)
+			d.crash(2, 3)
+		}, want{"refuse: cp2: found the data", "refuse: cp3: found the data"}},
 		"one of three stops first": {3, "cp3", none, nil, want{
 			check(ControllerCanBeReset), check(BalancersCanDrain), check(SnapshotCanBeSaved), check(NodeCanBeDrained),
 			check(EntryCanBeRemoved), "snapshot", "announce-removal", "drain-load-balancer", "move-leader", "drain-node",

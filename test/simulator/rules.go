@@ -270,8 +270,8 @@ func (w *world) starts() (n int) {
 func (r *run) letsJoinsContinue() bool {
 	join, _ := plan.Find[plan.JoinControllers](plan.Plan{r.stage})
 	return slices.ContainsFunc(r.hosts, func(h *host) bool {
-		return h.owner == r.cluster && h.role == controller && h.running && h.data == nil &&
-			!plan.Host{ID: h.name}.In(join.Hosts)
+		return h.owner == r.cluster && h.role == controller && h.running &&
+			(h.data == nil || h.data.member(h.data.id).learner) && !plan.Host{ID: h.name}.In(join.Hosts)
 	})
 }
 

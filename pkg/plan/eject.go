@@ -61,7 +61,11 @@ func (e *ejection) leave() {
 	r, s, isMember := e.r, e.state, !e.r.Removed
 	e.checkWorkloads()
 	if isMember {
-		e.refuse(append(r.CheckEtcd(s.Etcd), s.Objects.CheckUpgrade())...)
+		var ids []uint64 // hosts that etcd doesn't list have no say
+		for _, m := range s.Etcd.Members {
+			ids = append(ids, m.ID)
+		}
+		e.refuse(append(r.CheckEtcd(s.Etcd.SeenBy(ids...)), s.Objects.CheckUpgrade())...)
 	}
 	e.requireIf(!r.Reachable() && !r.AllowUnreachable, TargetIsDown)
 	e.requireIf(isMember && !r.SkipSnapshot, SnapshotCanBeSaved)

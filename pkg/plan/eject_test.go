@@ -223,6 +223,16 @@ func TestEjectPlan(t *testing.T) {
 	}
 }
 
+func TestEjectIgnoresTheListOfARemovedMember(t *testing.T) {
+	c := ejectCase{members: 4, want: []string{"remove-member"}, change: func(d draft) {
+		d.changeView(func(v *etcd.View) { v.Members = v.Members[:3] }, 1, 2, 3)
+		d.changeView(func(v *etcd.View) {
+			v.Members = append(slices.Clone(v.Members), draftMember(6), draftMember(7), draftMember(8), draftMember(9))
+		}, 4)
+	}}.goalCase()
+	goalCases{"it has no quorum": c}.run(t, ejectGoal(c.state(), "cp3", EjectOptions{}))
+}
+
 // The command is killed after any action. The next run finds its target again, and finishes without new consequences.
 func TestEjectContinuesAfterAnyAction(t *testing.T) {
 	for name, c := range ejectCases() {

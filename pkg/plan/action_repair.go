@@ -94,6 +94,9 @@ func (a RestartMoved) Describe() Description {
 func (a RestartMoved) effect(p prediction) {
 	members := p.Etcd.Members
 	p.eachController(a.Hosts, func(c *controller) {
+		if c.PeerAddress != c.Address { // that's why a member that still runs can't reach its peers
+			delete(p.isolated, c.MemberID)
+		}
 		c.PeerAddress = c.Address
 		p.restart(c)
 	})

@@ -197,6 +197,7 @@ func (s *site) runAsUser(words []string) {
 	ran := pty.Run(command)
 	screen, _ := pty.Settle()
 	s.t.Logf("$ %s (%s)\n%s", shell.Join(words), time.Since(began).Round(time.Second), screen)
+	s.checkPredictions(result{stderr: screen.String()})
 	s.must(ran)
 }
 

@@ -151,14 +151,17 @@ func (e *ejection) chooseRemaining() {
 		inMaintenance.Errors())...)
 }
 
-// checkPreviousMembers refuses to remove the survivor of a recovery while enough of the previous members run for a quorum
-// of their own. They only stop because the survivor tells them that they were removed.
+// checkPreviousMembers refuses to remove the survivor of a recovery while enough of the previous members run for a
+// quorum of their own. They only stop because the survivor tells them that they were removed.
 func (e *ejection) checkPreviousMembers() {
 	s := e.state
 	previous := filter(reachable(s), func(c controller) bool {
 		return c.Starts() && c.HasOtherHistory(s.Etcd) && e.r.Member.In(c.View(s.Etcd).Members)
 	})
-	if e.targetWorks() && len(previous) > 0 && len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
+	if len(previous) == 0 || !e.targetWorks() {
+		return
+	}
+	if len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
 		e.refuse(health.Misplaced(previous, s.Etcd.Members, s.Selection)...)
 	}
 }

@@ -19,7 +19,7 @@ func (Init) next(s *health.Snapshot) Stage {
 		stage = setUp(s, nil)
 		stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
 	}
-	mayFail := len(stage.Problems) > 0 || !stage.Last // a stage that only starts k0s needs a quorum
+	mayFail := len(stage.Problems) > 0 || !stage.Last // an earlier stage may wait in vain for a quorum
 	if mayFail && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&
 		slices.ContainsFunc(reachable(s), hasData) && health.NeedsRepair(s) {
 		return setUpBalancers(s)
@@ -32,8 +32,10 @@ func isUnconfigured(b health.LoadBalancer) bool { return b.Setup != nil && b.Set
 // setUpBalancers only configures HAProxy, and leaves the controllers alone. The commands that repair a controller
 // need that, and the rest of Init needs those repairs.
 func setUpBalancers(s *health.Snapshot) Stage {
-	seed := chooseSeed(s, reachable(s))
-	failed := filter(except(s.Controllers, seed), func(c controller) bool { return c.Listed && !isReady(c, s.Etcd.Members) })
+	seed := chooseSeed(s, inServiceFirst(s))
+	failed := filter(except(s.Controllers, seed), func(c controller) bool {
+		return c.Listed && (!isReady(c, s.Etcd.Members) || s.ControllerOutOfService(c))
+	})
 	stage := Stage{
 		Scope:  Scope{Seed: HostOf(seed.Host), Ignored: on(failed, s.Workers...).Hosts, WithoutAPI: true},
 		Checks: []Check{BalancersCanBeSetUp},
@@ -121,13 +123,15 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		Syncer,
 		AwaitWorkers{},
 		VerifyCluster{},
-		RunHooks{On: on(controllers, workers...), When: "after"},
-		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
 	)
 	// A learner keeps its k0s.yaml, and can only be converted once it's a voter.
 	stage.Last = !slices.ContainsFunc(joining, func(c controller) bool {
 		return c.Bypasses && hasData(c) && !HostOf(c.Host).In(on(members).Hosts)
 	})
+	stage.addIf(stage.Last,
+		RunHooks{On: on(controllers, workers...), When: "after"},
+		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
+	)
 	return stage
 }
 

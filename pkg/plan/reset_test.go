@@ -64,6 +64,8 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		restored = After(running)
 	)
 	restored.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restoring: true}
+	abandoned := stoppedOn(running, 2)
+	abandoned.Controllers[2].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 	stopping.Controllers[0].Service = "deactivating"
 	for name, c := range map[string]struct {
 		state   *health.Snapshot
@@ -84,6 +86,7 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		"stopped, old backup":     {state: stopped, backups: old, want: refused},
 		"the data is unreachable": {state: withoutSSH(empty, 2), want: refused},
 		"an unfinished restore":   {state: restored, want: refused},
+		"an abandoned restore":    {state: abandoned, want: "next"},
 		"stopped, skipped":        {state: stopped, skip: true},
 		"running, skipped":        {state: running, skip: true},
 	} {

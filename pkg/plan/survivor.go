@@ -273,8 +273,8 @@ func mostRecent(candidates []Candidate) int {
 	return best
 }
 
-// checkSameHistory returns an error if the indexes of two candidates can't be compared. That includes a voter whose etcd
-// has failed: if a recovery has removed it, it may have served clients until it was told so.
+// checkSameHistory returns an error if the indexes of two candidates can't be compared. That includes a voter whose
+// etcd has failed: if a recovery has removed it, it may have served clients until it was told so.
 func checkSameHistory(candidates []Candidate) error {
 	var known []Candidate
 	for _, c := range candidates {

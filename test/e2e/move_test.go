@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// TestMove gives controllers new addresses; the incidents have more such cases. Each subtest continues with the control plane of the one before.
+// TestMove gives controllers new addresses; the incidents have more such cases. Each subtest continues
+// with the control plane of the one before.
 func TestMove(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "guide")

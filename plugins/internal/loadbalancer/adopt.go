@@ -26,6 +26,11 @@ func (lb *LoadBalancer) FindSections(ctx context.Context, controllers []netip.Ad
 	})
 }
 
+// needsConsent reports whether the managed block would replace sections of the user, who hasn't agreed to that.
+func (h *HAProxyMachine) needsConsent() bool {
+	return h.adoption != nil && h.adoption.Found() && !h.adoptable
+}
+
 // adopt finds the sections that the managed block replaces.
 func (lb *LoadBalancer) adopt(
 	ctx context.Context, h *HAProxyMachine, current *haproxy.Current, controllers []netip.Addr,

@@ -61,8 +61,12 @@ func TestCheckFindsOutWhoseSectionsExist(t *testing.T) {
 			lb.FindSections(t.Context(), controllers)
 			problems := lb.Check(t.Context(), controllers, fixed(true, server("cp1", "10.10.0.2")))
 			machinetest.ExpectProblems(t, problems, test.problems...)
-			if adopted := lb.Hosts[0].adoption != nil && lb.Hosts[0].adoption.Found(); adopted != test.adopted {
-				t.Errorf("adopted: %v", adopted)
+			if found := lb.Hosts[0].needsConsent(); found != test.adopted {
+				t.Errorf("found our sections: %v", found)
+			}
+			if test.adopted {
+				err := lb.configure(t.Context(), fixed(true, server("cp1", "10.10.0.2")))
+				machinetest.ExpectProblems(t, []error{err}, "your own sections")
 			}
 		})
 	}

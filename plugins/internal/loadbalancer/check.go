@@ -110,7 +110,7 @@ func (lb *LoadBalancer) ConfirmAdoption(
 	ctx context.Context, confirmer *cli.Confirmer, adopt bool, servers Servers,
 ) error {
 	for _, h := range lb.Hosts {
-		if h.adoption == nil || !h.adoption.Found() || h.adoptable {
+		if !h.needsConsent() {
 			continue
 		}
 		_, plan, err := lb.plan(ctx, h, servers, true)

@@ -155,6 +155,10 @@ func (lb *LoadBalancer) detailAfter(ctx context.Context, servers, before Servers
 // configure sets the backend servers of every HAProxy. An error on one host doesn't affect the others.
 func (lb *LoadBalancer) configure(ctx context.Context, servers Servers) error {
 	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		if h.needsConsent() {
+			return fmt.Errorf("its HAProxy has your own sections for the control plane: to take them over, run `%s`",
+				lb.Selection.Suggest("kubectl ha-init"))
+		}
 		client, plan, err := lb.plan(ctx, h, servers, h.certified)
 		if err != nil || plan.Empty() {
 			return err

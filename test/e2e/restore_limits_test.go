@@ -119,8 +119,8 @@ func TestRestoreSparesHosts(t *testing.T) {
 			state += " && pgrep -x pause"
 		}
 		s.sh(withPods, "touch /var/lib/k0s/own-file")
-		before := s.sh(withPods, state)
 		s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
+		before := s.sh(withPods, state)                     // until k0s stopped, it could replace konnectivity's agent
 		cut := s.at(joining, func(ctx context.Context) error { return s.host(withPods).Cut(ctx, s.host(guide[0])) })
 		r := s.follow(haRecover, cut, append(restore, "--timeout=30s")...)
 		s.heal(withPods)

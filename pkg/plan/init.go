@@ -17,7 +17,8 @@ func (Init) next(s *health.Snapshot) Stage {
 	stage := refuse(obstacles(s, "ha-init")...)
 	if len(stage.Problems) == 0 {
 		stage = setUp(s, nil)
-		stage.Checks = append(stage.Checks, KubeconfigIsOurs, SettingsMatch)
+		stage.require(KubeconfigIsOurs)
+		stage.requireIf(len(stage.Problems) == 0, SettingsMatch)
 	}
 	mayFail := len(stage.Problems) > 0 || !stage.Last // an earlier stage may wait in vain for a quorum
 	if mayFail && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&

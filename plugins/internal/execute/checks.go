@@ -61,8 +61,10 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 	}
 	problems := run(take(plan.SurvivorCanTakeOver))
 	problems = append(problems, machine.Problems(e.use(stage))...)
-	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...) // the others need their results
-	last := take(plan.SettingsMatch, plan.NothingStaysBehind)
+	// Later checks need the results of these.
+	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...)
+	problems = append(problems, run(take(plan.ReleaseIsAvailable))...)
+	last := take(plan.NothingStaysBehind)
 	if problems = append(problems, run(left)...); len(problems)+len(stage.Problems) > 0 {
 		return problems
 	}

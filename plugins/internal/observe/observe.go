@@ -101,7 +101,7 @@ func (o *Observer) Refresh(ctx context.Context) {
 	o.Controllers.reinspect(ctx)
 	o.observeControlPlane(ctx)
 	o.addStatuses()
-	o.complete(ctx)
+	o.complete()
 }
 
 // AddController adds a host that isn't in the cluster file to the state. The caller has to verify who it is.

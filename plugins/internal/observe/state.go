@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -38,7 +39,7 @@ func (o *Observer) settle(ctx context.Context) error {
 	}
 	o.Balancers.Locate(ctx, cp)
 	o.Balancers.FindDown(ctx)
-	o.complete(ctx)
+	o.complete()
 	o.Balancers.FindSections(ctx, cp.ControllerAddresses())
 	return o.Options.CheckKubeconfig(ctx, o.state)
 }
@@ -72,14 +73,17 @@ func (o *Observer) awaitSettled(ctx context.Context) {
 // ResetWaits makes Observe wait again for what it has given up on. Call it after hosts have changed.
 func (o *Observer) ResetWaits() { o.expired = nil }
 
-// observeControlPlane begins a new state. It leaves out the workers and the load balancer, which take longer.
+// observeControlPlane begins a new state, with the controllers, the objects and the HAProxy hosts.
 func (o *Observer) observeControlPlane(ctx context.Context) {
 	for _, m := range machine.Filter(o.Controllers.all, isReachable) {
 		m.PrefetchStatus()
 	}
-	objects := health.UnknownObjects()
+	objects, endpoint := health.UnknownObjects(), &health.Endpoint{}
+	var asking sync.WaitGroup
+	asking.Go(func() { endpoint.Balancers = o.Balancers.Health(ctx) })
 	o.state = o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })
-	o.state.Selection, o.state.Objects = o.Options.Selection(), objects
+	asking.Wait()
+	o.state.Selection, o.state.Objects, o.state.Endpoint = o.Options.Selection(), objects, endpoint
 }
 
 // eachController calls a function for each controller in the state.
@@ -99,15 +103,13 @@ func (o *Observer) addStatuses() {
 	})
 }
 
-// complete adds the workers, the load balancer, and the facts about controllers that only plans need.
-func (o *Observer) complete(ctx context.Context) {
+// complete adds the workers, the cluster's address, and the facts about controllers that only plans need.
+func (o *Observer) complete() {
 	s, cp := o.state, o.Scope()
 	lb, stalePeers := o.LoadBalancer(cp), k0sconfig.WithOldPeers(cp)
 	s.Address = o.Options.Address(lb.Config)
-	s.Endpoint = &health.Endpoint{
-		URL: lb.Config.APIServer(), Balancers: lb.Health(ctx), RestartEffect: lb.RestartEffect(),
-		Unicast: lb.Config.CPLB && k0sconfig.Shared(cp).Unicast(),
-	}
+	s.Endpoint.URL, s.Endpoint.RestartEffect = lb.Config.APIServer(), lb.RestartEffect()
+	s.Endpoint.Unicast = lb.Config.CPLB && k0sconfig.Shared(cp).Unicast()
 	for _, m := range o.workers {
 		s.Workers = append(s.Workers, m.ObservedWorker(s.Objects.Nodes, lb.Config))
 	}

@@ -57,8 +57,8 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 	stage := restoreStage(seed)
 	checkpoint := k0s.Checkpoint{Cluster: g.Backup.CA, Began: g.Began, Restoring: true}
 	checkpoint.OutOfService = stage.findOutOfService(s)
-	for _, w := range filter(restartedWorkers(s, checkpoint.OutOfService), isStopped) {
-		if s.Objects.Unknown != nil { // a stopped k0s is the only sign. This stage still checks whose worker it is.
+	if s.Objects.Unknown != nil { // a stopped k0s is the only sign. This stage still checks whose worker it is.
+		for _, w := range filter(restartedWorkers(s, checkpoint.OutOfService), isStopped) {
 			checkpoint.OutOfService = append(checkpoint.OutOfService, w.Target)
 		}
 	}

@@ -23,11 +23,11 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 	var checks []func(context.Context) error
 	isGone := func(from machine.Conn, address, fix string) {
 		checks = append(checks, func(ctx context.Context) error {
-			switch alive, silent := servedBy(ctx, e.Backup, from, address); {
+			switch alive, err := servedBy(ctx, e.Backup, from, address); { // an error is the normal case
 			case alive:
 				return fmt.Errorf("the backup's control plane still runs at %s: power off its controllers. To rehearse a "+
 					"restore, %s", address, fix)
-			case silent == nil && address == net.JoinHostPort(lb.Config.Address, port):
+			case err == nil && address == net.JoinHostPort(lb.Config.Address, port):
 				return fmt.Errorf("another cluster runs at %s: give the control plane another address", address)
 			}
 			return nil

@@ -128,6 +128,18 @@ func TestNoVoterIsReachable(t *testing.T) {
 	}
 }
 
+func TestNoBackupOfAnUnfinishedRestore(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	w.ControlPlane("10.10.0.2")
+	cp := observetest.New(t, w, etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2")), nil).Scope()
+	first := &cp.State.Controllers[0]
+	first.Checkpoint = &k0s.Checkpoint{Cluster: first.CA, Backup: []byte{1}, Restoring: true}
+	err := newOptions(genericiooptions.NewTestIOStreamsDiscard()).save(t.Context(), cp, standardOutput)
+	if err == nil || !strings.Contains(err.Error(), "--from-backup") {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestExistingScheduleIsKept(t *testing.T) {
 	existing := &k0s.BackupSchedule{Every: 6 * time.Hour, Keep: 3, Copy: `cp "$BACKUP" /mnt`, Offset: time.Hour}
 	for flag, c := range map[string]struct {

@@ -1,7 +1,11 @@
 package execute
 
 import (
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -87,6 +91,24 @@ func TestRestoreRefusesAHostThatRunsAWorker(t *testing.T) {
 	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), cp1IP) {
 		t.Errorf("got %v", err)
 	}
+}
+
+func TestRestoreRefusesTheAddressOfAnotherCluster(t *testing.T) {
+	other := httptest.NewTLSServer(http.NotFoundHandler())
+	defer other.Close()
+	site := newFakeSite(t, 0)
+	site.Hosts[cp1IP].Dial = func(network, address string) (net.Conn, error) {
+		if address != balancerIP+":6443" {
+			return nil, syscall.ECONNREFUSED
+		}
+		return net.Dial(network, other.Listener.Addr().String())
+	}
+	e := site.executor()
+	_, err := loop.Plan(t.Context(), e, restoreOf(e))
+	if cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "another cluster runs at "+balancerIP) {
+		t.Errorf("got %v", err)
+	}
+	site.expectOnlyReads()
 }
 
 func TestRestoreOnlyAnnouncesTheFilesThatItWrites(t *testing.T) {

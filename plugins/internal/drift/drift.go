@@ -50,7 +50,8 @@ type Update struct {
 	Unknown error    // why the host couldn't be compared
 	Applied bool     // k0s runs with these changes now
 
-	APIVersion string // for a worker, the k0s version of the control plane
+	WrongBinary bool   // k0s has the wanted version, but not the pinned checksum
+	APIVersion  string // for a worker, the k0s version of the control plane
 
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
@@ -153,7 +154,7 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error
 		return err
 	}
 	u.Service.Version = cmp.Or(u.Service.Version, u.Facts.K0sVersion)
-	if u.Upgrade, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {
+	if u.Upgrade, u.WrongBinary, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {
 		return err
 	}
 	if u.Files, err = u.ChangedFiles(ctx, local, u.Upgrade != ""); err != nil {
@@ -178,7 +179,7 @@ func (u *Update) CheckUpgrade(to k0s.Version) error {
 	if err != nil || to.Before(from) && k0s.SameVersion(to.String(), u.Service.PreviousVersion) {
 		return err
 	}
-	// A drained kubelet can skip minor versions. It goes back if a restore has left it newer than the API servers.
+	// A drained kubelet can skip minor versions. It's downgraded if a restore has left it newer than the API servers.
 	if u.Controller == nil && (!to.Before(from) || k0s.SameVersion(to.String(), u.APIVersion)) {
 		return nil
 	}
@@ -211,7 +212,7 @@ func (u *Update) describe() []Change {
 	if u.Upgrade != "" {
 		changes = append(changes, Change{"k0s", u.Service.Version + " → " + u.Upgrade})
 	}
-	if u.WrongK0s() {
+	if u.WrongBinary {
 		changes = append(changes, Change{"k0s", "its binary doesn't have the pinned checksum"})
 	}
 	if u.Service.Interrupted {

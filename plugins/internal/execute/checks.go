@@ -63,7 +63,6 @@ func (e *Executor) runChecks(ctx context.Context, stage plan.Stage) []error {
 	problems = append(problems, machine.Problems(e.use(stage))...)
 	// Later checks need the results of these.
 	problems = append(problems, run(take(plan.BackupFitsHosts, plan.BalancersWork))...)
-	problems = append(problems, run(take(plan.ReleaseIsAvailable))...)
 	last := take(plan.NothingStaysBehind)
 	if problems = append(problems, run(left)...); len(problems)+len(stage.Problems) > 0 {
 		return problems

@@ -64,7 +64,9 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 	})
 	var forNew, forOthers []error
 	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, nil, b.wanted, "")
-	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, cp.Donors(), b.wanted)
+	// Only a controller's binary can be copied to other hosts. The stage in which it rejoins reports its problems.
+	wrong, _ := machine.WrongBinaries(ctx, controlplane.Machines(cp.Controllers()), b.wanted)
+	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, wrong, cp.Donors(), b.wanted)
 	return b, append(forNew, forOthers...)
 }
 

@@ -8,25 +8,34 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// compareChecksum checks the host's own k0s binary against the pinned checksum, if it has the wanted version. If they
-// differ, neither this host nor another one uses that binary.
-func (m *Machine) compareChecksum(ctx context.Context, wants config.K0s) error {
+// hasWrongBinary reports whether the host's k0s binary has the wanted version, but not the pinned checksum. That's an
+// error if the cluster file forbids replacing the binary.
+func (m *Machine) hasWrongBinary(ctx context.Context, wants config.K0s) (bool, error) {
 	if wants.SHA256 == nil {
-		return nil
+		return false, nil
 	}
 	want, pinned := wants.SHA256[m.Facts.Arch]
 	if !pinned {
-		return fmt.Errorf("the %s document has no checksum for %s: add it to spec.sha256", config.KindK0sChecksums,
+		return false, fmt.Errorf("the %s document has no checksum for %s: add it to spec.sha256", config.KindK0sChecksums,
 			m.Facts.Arch)
 	}
 	if m.Facts.K0sPath == "" || !k0s.SameVersion(m.Facts.K0sVersion, wants.Version) {
-		return nil
+		return false, nil
 	}
 	got, err := Digest(ctx, m.Conn, m.Facts.K0sPath)
-	if m.wrongK0s = got != want; err == nil && m.wrongK0s && m.Entry.UseExistingK0s {
-		return fmt.Errorf("%s: %w", m.Facts.K0sPath, wrongChecksum(got, want))
+	if err == nil && got != want && m.Entry.UseExistingK0s {
+		err = fmt.Errorf("%s: %w", m.Facts.K0sPath, wrongChecksum(got, want))
 	}
-	return err
+	return got != want, err
+}
+
+// WrongBinaries returns the hosts whose k0s binary has the wanted version, but not the pinned checksum. No host may use
+// such a binary.
+func WrongBinaries(ctx context.Context, hosts []*Machine, wants config.K0s) ([]*Machine, []error) {
+	wrong, problems := askEach(ctx, hosts, func(ctx context.Context, m *Machine) (bool, error) {
+		return m.hasWrongBinary(ctx, wants)
+	})
+	return Filter(hosts, func(m *Machine) bool { return wrong[m] }), problems
 }
 
 // verify returns an error if a k0s binary for the host doesn't have the pinned checksum.

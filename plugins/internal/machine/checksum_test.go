@@ -27,11 +27,16 @@ func TestOnlyAControllerThatRunsTheVersionProvidesIt(t *testing.T) {
 		m.New, m.Facts.K0sPath, m.Facts.K0sVersion = false, k0s.DefaultBinary, next
 	}
 	donors := []machine.Donor{{Machine: hosts[1], Version: pinnedVersion}} // its binary was replaced
-	r, _ := machine.UpgradeTo(http.DefaultClient, hosts, donors, config.K0s{Version: next})
+	r, _ := machine.UpgradeTo(http.DefaultClient, hosts, nil, donors, config.K0s{Version: next})
 	if got := r.Source(hosts[0]); !strings.HasPrefix(got, "download https://github.com/") {
 		t.Errorf("got %s", got)
 	}
-	r, _ = machine.UpgradeTo(http.DefaultClient, hosts, append(donors, machine.Donor{Machine: hosts[2], Version: next}), config.K0s{Version: next})
+	donors = append(donors, machine.Donor{Machine: hosts[2], Version: next})
+	r, _ = machine.UpgradeTo(http.DefaultClient, hosts, hosts[2:3], donors, config.K0s{Version: next})
+	if got := r.Source(hosts[0]); !strings.HasPrefix(got, "download https://github.com/") {
+		t.Errorf("with a wrong checksum: got %s", got)
+	}
+	r, _ = machine.UpgradeTo(http.DefaultClient, hosts, nil, donors, config.K0s{Version: next})
 	if got := r.Source(hosts[0]); got != "copy /usr/local/bin/k0s from cp3" {
 		t.Errorf("got %s", got)
 	}

@@ -96,11 +96,9 @@ type Machine struct {
 
 	Restarted time.Time // when RestartK0s or StartK0s last succeeded, on the host's clock
 
-	installPath   string // where Release installs the k0s binary
 	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by KubeletCA
 	namesake      bool   // another controller has the same hostname
 	hooksPending  bool   // an interrupted run set up the host, but didn't run its "after" hooks
-	wrongK0s      bool   // its k0s binary has the wanted version, but not the pinned checksum
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

@@ -21,11 +21,13 @@ type Release struct {
 	hosts   []*Machine
 	donors  []Donor
 	web     *http.Client
-	version string            // empty if any version will do
-	pinned  map[string]string // checksums by architecture; nil if the cluster file has none
-	files   map[string]File   // by k0sBinaryPath
-	caching sync.Mutex        // hosts with the same architecture use the same file in the cache
-	warning sync.Once         // about a mirror
+	version string              // empty if any version will do
+	pinned  map[string]string   // checksums by architecture; nil if the cluster file has none
+	files   map[string]File     // by k0sBinaryPath
+	wrong   []*Machine          // from WrongBinaries
+	paths   map[*Machine]string // where new hosts get their binary
+	caching sync.Mutex          // hosts with the same architecture use the same file in the cache
+	warning sync.Once           // about a mirror
 }
 
 // Donor is a controller that etcd lists as a voter. Only such a host may be the source of k0s for others.
@@ -44,12 +46,9 @@ func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, dono
 	if r.version, err = chooseVersion(ctx, web, FilterNew(hosts), wants, running); err != nil {
 		return nil, []error{err}
 	}
-	problems := Problems(Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
-		if !m.New && !m.Entry.IsController() {
-			return nil // it neither gets k0s nor provides it
-		}
-		return m.compareChecksum(ctx, wants)
-	}))
+	getsOrProvides := func(m *Machine) bool { return m.New || m.Entry.IsController() }
+	var problems []error
+	r.wrong, problems = WrongBinaries(ctx, Filter(hosts, getsOrProvides), wants)
 	return r, slices.Concat(problems, r.check(), r.findInstallPaths(ctx))
 }
 
@@ -117,33 +116,43 @@ const (
 	originDownload               // downloaded by the host itself
 )
 
-// originOf returns where a new host gets k0s from. If version is empty, any version will do. donated means that
-// a controller has the right binary. Copying that one works even if a firewall blocks downloads.
-func originOf(m *Machine, version string, donated bool) origin {
-	there := m.Facts.K0sVersion != "" && !m.wrongK0s && (version == "" || k0s.SameVersion(m.Facts.K0sVersion, version))
+// originOf returns where a host gets k0s from. If wanted is empty, any version will do. donated means that a controller
+// has the right binary. Copying that binary works even if a firewall blocks downloads.
+func originOf(h *config.HostEntry, installed, wanted string, donated bool) origin {
 	switch {
-	case m.Entry.UseExistingK0s:
+	case h.UseExistingK0s:
 		return originHost
-	case m.Entry.K0sBinaryPath != "":
+	case h.K0sBinaryPath != "":
 		return originFile
-	case there:
+	case installed != "" && (wanted == "" || k0s.SameVersion(installed, wanted)):
 		return originHost
-	case donated && m.Entry.K0sDownloadURL == "":
+	case donated && h.K0sDownloadURL == "":
 		return originMember
-	case m.Entry.UploadBinary:
+	case h.UploadBinary:
 		return originCache
 	}
 	return originDownload
 }
 
-func (r *Release) originOf(m *Machine) origin { return originOf(m, r.version, r.donor(m) != nil) }
+func (r *Release) originOf(m *Machine) origin {
+	return originOf(m.Entry, r.usableVersion(m), r.version, r.donor(m) != nil)
+}
+
+// usableVersion returns the version of the host's k0s binary. It's empty if there's none, or if its checksum is wrong.
+func (r *Release) usableVersion(m *Machine) string {
+	if slices.Contains(r.wrong, m) {
+		return ""
+	}
+	return m.Facts.K0sVersion
+}
 
 // donor returns a controller from which the host can copy k0s, or nil if there's none. It has to run the same version,
 // on the same architecture. A worker is never the source, because it would become root on the other host.
 func (r *Release) donor(m *Machine) *Machine {
 	for _, other := range r.donors {
 		runs := k0s.SameVersion(other.Version, r.version)
-		has := other.Facts.K0sPath != "" && k0s.SameVersion(other.Facts.K0sVersion, r.version) && !other.wrongK0s
+		has := other.Facts.K0sPath != "" && k0s.SameVersion(other.Facts.K0sVersion, r.version) &&
+			!slices.Contains(r.wrong, other.Machine)
 		if runs && has && other.Facts.Arch == m.Facts.Arch {
 			return other.Machine
 		}
@@ -214,9 +223,8 @@ func InstallPaths(h *config.HostEntry) []string {
 }
 
 // findInstallPaths chooses where each new host gets its k0s binary: the first of InstallPaths that can be written.
-func (r *Release) findInstallPaths(ctx context.Context) []error {
-	hosts := r.lacking()
-	return Problems(Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
+func (r *Release) findInstallPaths(ctx context.Context) (problems []error) {
+	r.paths, problems = askEach(ctx, r.lacking(), func(ctx context.Context, m *Machine) (string, error) {
 		paths := InstallPaths(m.Entry)
 		// If a folder doesn't exist yet, it's created in the first one above it that does.
 		out, err := m.Conn.Output(ctx, shell.Format(`for file in %s; do
@@ -225,14 +233,30 @@ func (r *Release) findInstallPaths(ctx context.Context) []error {
 	if [ -w "${folder:-/}" ]; then echo "$file"; break; fi
 done`, paths), nil)
 		if err != nil {
-			return fmt.Errorf("looking for a place for k0s: %w", err)
+			return "", fmt.Errorf("looking for a place for k0s: %w", err)
 		}
-		if m.installPath = strings.TrimSpace(out); m.installPath == "" {
-			return fmt.Errorf("k0s can't be installed at %s, because the file system is read-only: set "+
+		if out = strings.TrimSpace(out); out == "" {
+			return "", fmt.Errorf("k0s can't be installed at %s, because the file system is read-only: set "+
 				"k0sInstallPath to another path", strings.Join(paths, " or "))
 		}
-		return nil
-	}))
+		return out, nil
+	})
+	return problems
+}
+
+// askEach asks all hosts the same question at the same time.
+func askEach[T any](ctx context.Context, hosts []*Machine,
+	ask func(context.Context, *Machine) (T, error)) (map[*Machine]T, []error) {
+	answers := map[*Machine]T{}
+	var mu sync.Mutex
+	err := Each(ctx, hosts, max(1, len(hosts)), func(ctx context.Context, m *Machine) error {
+		answer, err := ask(ctx, m)
+		mu.Lock()
+		defer mu.Unlock()
+		answers[m] = answer
+		return err
+	})
+	return answers, Problems(err)
 }
 
 // InstallK0s installs the k0s binary on new hosts.
@@ -288,13 +312,13 @@ func (r *Release) Source(m *Machine) string {
 // afterwards.
 func (r *Release) install(ctx context.Context, s *Settings) error {
 	err := s.EachHost(ctx, r.lacking(), func(ctx context.Context, m *Machine) error {
-		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(m.installPath)), nil); err != nil {
+		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(r.paths[m])), nil); err != nil {
 			return fmt.Errorf("installing k0s: %w", err)
 		}
-		if err := r.fetch(ctx, s, m, m.installPath); err != nil {
+		if err := r.fetch(ctx, s, m, r.paths[m]); err != nil {
 			return err
 		}
-		m.K0s.Binary, m.wrongK0s = m.installPath, false
+		m.K0s.Binary = r.paths[m]
 		var err error
 		m.Facts.K0sVersion, err = m.K0s.Version(ctx)
 		return err

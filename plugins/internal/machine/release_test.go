@@ -38,11 +38,10 @@ func TestOriginOf(t *testing.T) {
 		"useExistingK0s, different version":   {config.HostEntry{UseExistingK0s: true}, "v1.35.0+k0s.0", "v1.36.3+k0s.2", originHost, originHost},
 		"useExistingK0s, not installed":       {config.HostEntry{UseExistingK0s: true, UploadBinary: true}, "", "", originHost, originHost},
 	} {
-		m := &Machine{Entry: &c.host, Facts: &host.Facts{K0sVersion: c.there}}
-		if got := originOf(m, c.version, false); got != c.want {
+		if got := originOf(&c.host, c.there, c.version, false); got != c.want {
 			t.Errorf("%s: got %d, want %d", name, got, c.want)
 		}
-		if got := originOf(m, c.version, true); got != c.donated {
+		if got := originOf(&c.host, c.there, c.version, true); got != c.donated {
 			t.Errorf("%s, if a member has it: got %d, want %d", name, got, c.donated)
 		}
 	}

@@ -12,9 +12,11 @@ import (
 )
 
 // UpgradeTo returns a release for the running hosts that get another binary. If the cluster file has no version, only
-// the binaries in k0sBinaryPath count.
-func UpgradeTo(web *http.Client, hosts []*Machine, donors []Donor, wants config.K0s) (*Release, []error) {
-	r := &Release{donors: donors, web: web, version: wants.Version, pinned: wants.SHA256, files: map[string]File{}}
+// the binaries in k0sBinaryPath count. For wrong, see WrongBinaries.
+func UpgradeTo(web *http.Client, hosts, wrong []*Machine, donors []Donor, wants config.K0s) (*Release, []error) {
+	r := &Release{
+		donors: donors, wrong: wrong, web: web, version: wants.Version, pinned: wants.SHA256, files: map[string]File{},
+	}
 	var problems []error
 	for _, m := range hosts {
 		problems = append(problems, Problems(r.measure(m))...)
@@ -23,30 +25,28 @@ func UpgradeTo(web *http.Client, hosts []*Machine, donors []Donor, wants config.
 }
 
 // Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty
-// if k0s can stay as it is.
-func (m *Machine) Upgrade(ctx context.Context, local *Samples, running string, wants config.K0s) (string, error) {
-	if err := m.compareChecksum(ctx, wants); err != nil {
-		return "", err
+// if k0s can stay as it is. wrong means that the host's binary has the wanted version, but not the pinned checksum.
+func (m *Machine) Upgrade(ctx context.Context, local *Samples, running string,
+	wants config.K0s) (to string, wrong bool, err error) {
+	if wrong, err = m.hasWrongBinary(ctx, wants); err != nil {
+		return "", false, err
 	}
-	if file := m.Entry.K0sBinaryPath; originOf(m, wants.Version, false) == originFile {
+	if file := m.Entry.K0sBinaryPath; originOf(m.Entry, m.Facts.K0sVersion, wants.Version, false) == originFile {
 		sum, err := local.of(file)
 		if err != nil {
-			return "", fmt.Errorf("reading k0sBinaryPath: %w", err)
+			return "", false, fmt.Errorf("reading k0sBinaryPath: %w", err)
 		}
-		if have, err := m.fileStates(ctx, m.K0s.Binary); err != nil || have[0].fingerprint != sum || m.wrongK0s {
-			return file, err
+		if have, err := m.fileStates(ctx, m.K0s.Binary); err != nil || have[0].fingerprint != sum || wrong {
+			return file, wrong, err
 		}
 	}
 	for _, version := range []string{wants.Version, m.Facts.K0sVersion} {
-		if version != "" && (m.wrongK0s || !k0s.SameVersion(running, version)) {
-			return cmp.Or(wants.Version, version), nil
+		if version != "" && (wrong || !k0s.SameVersion(running, version)) {
+			return cmp.Or(wants.Version, version), wrong, nil
 		}
 	}
-	return "", nil
+	return "", false, nil
 }
-
-// WrongK0s reports whether Upgrade found that the host's k0s binary doesn't have the pinned checksum.
-func (m *Machine) WrongK0s() bool { return m.wrongK0s }
 
 // NewBinary returns the path of a k0s binary that the host doesn't use yet.
 func (m *Machine) NewBinary() string { return m.K0s.Binary + ".new" }

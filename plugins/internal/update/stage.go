@@ -20,8 +20,9 @@ import (
 // CheckRelease chooses where the hosts get their new k0s binary, and returns the reasons why they can't.
 func (r *Updater) CheckRelease(p plan.Plan) (problems []error) {
 	a, _ := plan.Find[plan.StageK0s](p)
-	r.release, problems = machine.UpgradeTo(http.DefaultClient, machines(r.updates(a.Hosts)), r.cp.Donors(),
-		r.cp.File.Cluster.K0s)
+	wrong := machine.Filter(r.drift.Hosts(), func(u *drift.Update) bool { return u.WrongBinary })
+	r.release, problems = machine.UpgradeTo(http.DefaultClient, machines(r.updates(a.Hosts)), machines(wrong),
+		r.cp.Donors(), r.cp.File.Cluster.K0s)
 	return problems
 }
 

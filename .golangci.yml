@@ -38,7 +38,7 @@ linters:
         - pattern: ^shell\.Trusted$
           msg: only for embedded scripts and the user's own commands; say which in a nolint comment
         # The remaining ways in which pkg/plan could do I/O, or read the clock. See the exclusions below.
-        - pattern: ^(time\.(Now|Since|Until|Sleep|After|Tick)|fmt\.(Print|Scan).*|etcd\.SaveSnapshot|kube\.(Connect|ConnectTo|FindAdmins|WriteKubeconfig))$
+        - pattern: ^(time\.(Now|Since|Until|Sleep|After.*|Tick|New.*|LoadLocation)|fmt\.(Print|Scan).*|print(ln)?|.*\.Renew|etcd\.SaveSnapshot|kube\.(Connect|ConnectTo|FindAdmins|WriteKubeconfig))$
           msg: plans only depend on the state and the goal
     revive:
       rules:
@@ -59,7 +59,7 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/cmd, desc: cmd imports pkg}
             - {pkg: github.com/kubectl-ha/kubectl-ha/pkg/etcdclient, desc: the syncer would link gRPC}
         plan:
-          # Plans are made without I/O. Every function of these packages that does I/O needs a context.
+          # Plans are made without I/O. Most functions of these packages need a context for I/O. forbidigo covers the others.
           files: ["**/pkg/plan/*.go", "!$test"]
           list-mode: strict
           allow:

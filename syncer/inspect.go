@@ -85,15 +85,15 @@ func (i *inspector) inspect(ctx context.Context, controllers []Controller) error
 func (i *inspector) readQuota(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	note, err := kube.ReadConfigMap(ctx, i.configMaps)
+	configMap, err := kube.ReadConfigMap(ctx, i.configMaps)
 	if err != nil {
 		return err
 	}
-	if note.EtcdQuota < 0 {
+	if configMap.EtcdQuota < 0 {
 		i.metrics.etcdQuota.Reset()
 		return nil
 	}
-	i.metrics.etcdQuota.WithLabelValues().Set(float64(cmp.Or(note.EtcdQuota, health.DefaultQuota)))
+	i.metrics.etcdQuota.WithLabelValues().Set(float64(cmp.Or(configMap.EtcdQuota, health.DefaultQuota)))
 	return nil
 }
 

@@ -15,7 +15,7 @@ type Drift struct {
 	Upgrade         string // the new version or local binary; empty if k0s stays the same
 	BadVersion      *Cause `json:",omitempty"` // why the host can't change to that version
 	Interrupted     bool   // an update has started, but not finished
-	PreviousVersion string // from before that update; empty if the host can't go back
+	PreviousVersion string // from before that update; empty if the host can't roll back
 
 	NodeDiffers bool // its Node needs other labels or taints
 	Evicts      bool // one of the new taints evicts pods

@@ -323,7 +323,7 @@ type Settings struct {
 	Hosts    []string // that would change
 	Versions []string // of k0s on the hosts that were compared
 	Unknown  []string // why hosts couldn't be compared
-	Newer    string   `json:",omitempty"` // a running version that can't go back to the one in the file
+	Newer    string   `json:",omitempty"` // a running version that can't be downgraded to the one in the file
 	Syncer   bool     `json:",omitempty"` // the file enables the syncer
 }
 

@@ -17,7 +17,7 @@ type Service struct {
 	Version     string   // of the running k0s if its binary was replaced since it started; otherwise empty
 	Environment map[string]string
 	Interrupted bool // an update has started, but not finished
-	// PreviousVersion is the version from before that update. It's empty if the host can't go back to it.
+	// PreviousVersion is the version from before that update. It's empty if the host can't roll back to it.
 	PreviousVersion string
 }
 

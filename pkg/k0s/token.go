@@ -90,9 +90,9 @@ func (n *Instance) WriteToken(ctx context.Context, token Token) error {
 	return nil
 }
 
-// UsedTokenNote replaces a used token in the token file. k0s reads that file at every start, so it has to exist. After
+// UsedToken replaces a used token in the token file. k0s reads that file at every start, so it has to exist. After
 // the host has joined, k0s ignores its content.
-const UsedTokenNote = "# the join token was used and removed\n"
+const UsedToken = "# the join token was used and removed\n"
 
 // HasToken reports whether the host still has a token from WriteToken.
 func (n *Instance) HasToken(ctx context.Context) (bool, error) { return n.hasTokenIn(ctx, TokenPath) }
@@ -105,7 +105,7 @@ func (n *Instance) HasAnyToken(ctx context.Context) (bool, error) {
 func (n *Instance) hasTokenIn(ctx context.Context, files ...string) (bool, error) {
 	for _, file := range files {
 		data, err := n.Conn.ReadFile(ctx, file)
-		if err == nil && string(data) != UsedTokenNote {
+		if err == nil && string(data) != UsedToken {
 			return true, nil
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -120,7 +120,7 @@ func (n *Instance) ClearToken(ctx context.Context) error {
 	if _, err := n.Conn.ReadFile(ctx, TokenPath); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := n.Conn.WriteFile(ctx, TokenPath, []byte(UsedTokenNote), 0o600); err != nil {
+	if err := n.Conn.WriteFile(ctx, TokenPath, []byte(UsedToken), 0o600); err != nil {
 		return fmt.Errorf("overwriting the join token: %w", err)
 	}
 	return nil

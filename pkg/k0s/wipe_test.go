@@ -23,7 +23,7 @@ func TestWipe(t *testing.T) {
 	if got, err := node.Leftovers(t.Context()); err != nil || !reflect.DeepEqual(got, []string{"/etc/cni", "/etc/k0s/k0s.yaml"}) {
 		t.Errorf("got %q, %v", got, err)
 	}
-	if err := node.Wipe(t.Context(), "/etc/cni"); err != nil || m.files[TokenPath].data != UsedTokenNote {
+	if err := node.Wipe(t.Context(), "/etc/cni"); err != nil || m.files[TokenPath].data != UsedToken {
 		t.Errorf("the token wasn't overwritten: %v, %v", err, m.files)
 	}
 	m.answers = map[string]answer{listData: {}, leftovers: {}, remove: {err: errBroken}}

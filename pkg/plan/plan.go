@@ -37,7 +37,7 @@ type Stage struct {
 	Last bool
 }
 
-// Scope says which hosts take part in a stage. The others do, and have to work.
+// Scope says which hosts a stage treats specially. All other hosts take part, and have to work.
 type Scope struct {
 	// Seed is the controller whose etcd member and API server the actions use. It's zero if none is reachable.
 	Seed Host

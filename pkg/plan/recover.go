@@ -107,7 +107,7 @@ func checkLost(s *health.Snapshot) []error {
 	return problems
 }
 
-// recovery is the part that each controller has in a recovery.
+// recovery is the role that each controller has in a recovery.
 type recovery struct {
 	survivor Candidate
 	others   []Candidate   // reachable ones, which join again

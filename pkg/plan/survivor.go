@@ -175,7 +175,7 @@ func (d situation) members() []etcd.Member {
 	return d.state.Members
 }
 
-// choose gives each candidate its part in the recovery.
+// choose gives each candidate its role in the recovery.
 func (d situation) choose(selection health.Selection, now time.Time) (recovery, error) {
 	i, err := d.survivor(selection)
 	if err != nil {

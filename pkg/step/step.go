@@ -32,7 +32,7 @@ type Step struct {
 	Undo func(ctx context.Context) error
 }
 
-// ErrIrreversible is what Undo returns if it's too late to go back. The step then isn't reported as undone, or as a
+// ErrIrreversible is what Undo returns if it's too late to roll back. The step then isn't reported as undone, or as a
 // failure.
 var ErrIrreversible = errors.New("the step can no longer be undone")
 

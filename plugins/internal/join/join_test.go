@@ -102,7 +102,7 @@ run /usr/local/bin/k0s install controller --config /etc/k0s/k0s.yaml --enable-wo
 	if err := withdrawToken(t.Context(), c, controlplane.Machines(hosts), token); err != nil {
 		t.Error(err)
 	}
-	if got := h.Files[k0s.TokenPath]; got != k0s.UsedTokenNote {
+	if got := h.Files[k0s.TokenPath]; got != k0s.UsedToken {
 		t.Errorf("the token file is %q", got)
 	}
 	if got := w.Hosts["10.10.0.2"].Did(); !strings.Contains(got, "token invalidate abc123") {
@@ -167,7 +167,7 @@ func TestInterruptedRunKeepsToken(t *testing.T) {
 	if err := withdrawToken(ctx, c, controlplane.Machines(hosts), token); err != nil {
 		t.Error(err)
 	}
-	if w.Hosts["10.10.1.2"].Files[k0s.TokenPath] == k0s.UsedTokenNote {
+	if w.Hosts["10.10.1.2"].Files[k0s.TokenPath] == k0s.UsedToken {
 		t.Error("the token was overwritten, but the next run may need it")
 	}
 }
@@ -341,7 +341,7 @@ func TestFailedJoinIsUndone(t *testing.T) {
 	if got := h.Did(); !strings.Contains(got, "start\n") || !strings.Contains(got, "/k0s reset") {
 		t.Errorf("did:\n%s", got)
 	}
-	if got := h.Files[k0s.TokenPath]; got != k0s.UsedTokenNote {
+	if got := h.Files[k0s.TokenPath]; got != k0s.UsedToken {
 		t.Errorf("the token file is %q", got)
 	}
 	if got := w.Hosts["10.10.2.2"].Did(); strings.Contains(got, "k0s start") {

@@ -176,7 +176,7 @@ func TestLeftoverSecretsAreCleanedUp(t *testing.T) {
 	if err := step.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if w.Hosts["10.10.1.2"].Files[k0s.TokenPath] != k0s.UsedTokenNote {
+	if w.Hosts["10.10.1.2"].Files[k0s.TokenPath] != k0s.UsedToken {
 		t.Error("the token wasn't overwritten")
 	}
 	if got := w.Hosts["10.10.2.2"].Did(); got != "" {

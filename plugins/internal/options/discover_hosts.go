@@ -15,13 +15,13 @@ import (
 // The ConfigMap kubectl-ha says how to reach them, and where HAProxy is, unless the user has passed --lb. server is the
 // URL in the kubeconfig.
 func (o *Options) describe(ctx context.Context, api *kube.Cluster, server string) ([]byte, error) {
-	note, err := api.SavedFile(ctx)
+	text, err := api.SavedFile(ctx)
 	if err != nil {
 		return nil, err
 	}
 	k := knowledge{server: server}
-	if note != "" {
-		if k.saved, err = config.ParseConfigMap(controlplane.ConfigMap, []byte(note)); err != nil {
+	if text != "" {
+		if k.saved, err = config.ParseConfigMap(controlplane.ConfigMap, []byte(text)); err != nil {
 			return nil, err
 		}
 	}

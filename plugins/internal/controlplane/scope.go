@@ -58,6 +58,11 @@ func (cp *Scope) Observed(m *Controller) health.Controller {
 	return health.Controller{Host: m.Observed(), Address: m.Address} // its member was removed, and SSH fails
 }
 
+// ObservedWorker returns the state of one of All.Workers, which doesn't change during the stage.
+func (cp *Scope) ObservedWorker(m *machine.Machine) health.Worker {
+	return cp.State.Workers[slices.IndexFunc(cp.State.Workers, func(w health.Worker) bool { return w.ID == m.ID() })]
+}
+
 // Find returns the controller with this health.Host.ID, or nil. It may be unreachable, or outside of the scope.
 func (cp *Scope) Find(id string) *Controller {
 	for _, m := range slices.Concat(cp.All.Listed, cp.All.Unlisted) {

@@ -55,7 +55,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 			isGone(cp.Seed.Conn, net.JoinHostPort(address, port), "give the control plane another address")
 		}
 		for _, m := range e.cp.Workers() {
-			if server, err := url.Parse(m.APIServer); err == nil && server.Host != "" {
+			if server, err := url.Parse(cp.ObservedWorker(m).Server); err == nil && server.Host != "" {
 				isGone(m.Conn, server.Host, "remove its workers from the cluster file")
 			}
 		}

@@ -53,11 +53,7 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 		return b, []error{err}
 	}
 	b.changing = machine.Filter(cp.Hosts(), func(m *machine.Machine) bool {
-		ca := m.KubeletCA
-		if m.Entry.IsController() {
-			ca = cp.Observed(cp.Find(m.ID())).CA
-		}
-		if m.New || ca != file.Fingerprint || b.wanted.Version == "" {
+		if m.New || caOf(cp, m) != file.Fingerprint || b.wanted.Version == "" {
 			return false
 		}
 		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.wanted.Version)
@@ -68,6 +64,14 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 	wrong, _ := machine.WrongBinaries(ctx, controlplane.Machines(cp.Controllers()), b.wanted)
 	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, wrong, cp.Donors(), b.wanted)
 	return b, append(forNew, forOthers...)
+}
+
+// caOf returns the fingerprint of the CA of a controller's or worker's cluster.
+func caOf(cp *controlplane.Scope, m *machine.Machine) string {
+	if m.Entry.IsController() {
+		return cp.Observed(cp.Find(m.ID())).CA
+	}
+	return cp.ObservedWorker(m).CA
 }
 
 // tooNew reports whether a worker with this k0s would be newer than the API servers.

@@ -17,26 +17,23 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// repointWorkers points the kubelets of existing workers at the load balancer, if they connect to a controller. It
-// restarts k0s on one worker at a time.
-func repointWorkers(s *machine.Settings, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
-	misdirected := func() []*machine.Machine {
-		return machine.Filter(machine.Working(workers), func(m *machine.Machine) bool { return m.Bypasses(lb) })
-	}
+// repointWorkers points the kubelets of existing workers at the load balancer. It restarts k0s on one worker at a time.
+func repointWorkers(cp *controlplane.Scope, lb *config.LoadBalancer, workers []*machine.Machine) step.Step {
+	misdirected := func() []*machine.Machine { return machine.Working(workers) }
 	return step.Step{
 		Skip: step.SkipIfNone(misdirected, "no worker needs it"),
 		Detail: func(context.Context) ([]string, error) {
 			var lines []string
 			for _, m := range misdirected() {
-				lines = append(lines, fmt.Sprintf("%s: change the API server from %s to %s and restart k0s", m.Name(), m.APIServer,
-					lb.APIServer()))
+				lines = append(lines, fmt.Sprintf("%s: change the API server from %s to %s and restart k0s", m.Name(),
+					cp.ObservedWorker(m).Server, lb.APIServer()))
 			}
 			return lines, nil
 		},
 		Run: func(ctx context.Context) error {
 			for _, m := range misdirected() {
-				err := s.EachHost(ctx, []*machine.Machine{m}, func(ctx context.Context, m *machine.Machine) error {
-					line := s.Report.Host(m.Name())
+				err := cp.EachHost(ctx, []*machine.Machine{m}, func(ctx context.Context, m *machine.Machine) error {
+					line := cp.Report.Host(m.Name())
 					line.Update("changing its API server")
 					err := m.Repoint(ctx, lb.APIServer())
 					if err == nil {

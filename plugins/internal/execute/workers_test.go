@@ -9,7 +9,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
@@ -30,7 +29,7 @@ func TestRepointWhileK0sIsStopped(t *testing.T) {
 			h.Fail = fail
 		}
 		cp := observetest.New(t, w, nil, nil).Scope()
-		if err := repointWorkers(w.Settings, w.File.LoadBalancer, cp.All.Workers).Run(t.Context()); err != nil {
+		if err := repointWorkers(cp, w.File.LoadBalancer, cp.All.Workers).Run(t.Context()); err != nil {
 			t.Errorf("a worker's failure must not end the run: %v", err)
 		}
 		return h, cp.All.Workers[0].Problem
@@ -75,13 +74,11 @@ func TestSkipWorkers(t *testing.T) {
 			w.ControlPlane("10.10.0.2")
 			c.change(w)
 			cp := observetest.New(t, w, nil, nil).Scope()
-			for s, runs := range map[*step.Step]bool{
-				new(join.Workers(cp, cp.All.Workers)):                                c.joins,
-				new(repointWorkers(w.Settings, w.File.LoadBalancer, cp.All.Workers)): c.repoint,
-			} {
-				if reason, err := s.Skip(t.Context()); err != nil || (reason == "") != runs {
-					t.Errorf("got %q, %v, but want the step to run: %t", reason, err, runs)
-				}
+			if reason, err := join.Workers(cp, cp.All.Workers).Skip(t.Context()); err != nil || (reason == "") != c.joins {
+				t.Errorf("got %q, %v, but want the worker to join: %t", reason, err, c.joins)
+			}
+			if got := cp.ObservedWorker(cp.All.Workers[0]).Bypasses; got != c.repoint {
+				t.Errorf("it bypasses the load balancer: got %t, want %t", got, c.repoint)
 			}
 		})
 	}

@@ -122,12 +122,12 @@ func Close(hosts ...*Machine) {
 
 // InspectWorker collects the state of a worker, for Inspect.
 func (m *Machine) InspectWorker(ctx context.Context) error {
-	m.New, m.APIServer, m.KubeletCA, m.certifiedNode = true, "", "", ""
+	m.New, m.kubelet = true, kubelet{}
 	kubeconfig, err := m.K0s.KubeletKubeconfig(ctx)
 	if err != nil || kubeconfig == nil {
 		return err
 	}
-	if m.APIServer, err = k0s.KubeletServer(kubeconfig); err != nil {
+	if m.kubelet.server, err = k0s.KubeletServer(kubeconfig); err != nil {
 		return err
 	}
 	m.New = false
@@ -136,7 +136,7 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 		return err
 	}
 	m.readNodeName(ctx, kubeconfig, ca)
-	m.KubeletCA, err = kube.Fingerprint(ca)
+	m.kubelet.ca, err = kube.Fingerprint(ca)
 	return err
 }
 

@@ -88,17 +88,22 @@ type Machine struct {
 	Facts   *host.Facts
 	K0s     *k0s.Instance
 
-	Inspected bool   // Inspect succeeded
-	Problem   error  // why Inspect failed, or why the stage continues without this worker
-	New       bool   // it didn't belong to a cluster when it was inspected
-	APIServer string // URL that a worker's kubelet uses; empty if it hasn't joined
-	KubeletCA string // fingerprint of the CA that a worker's kubelet trusts; empty if it hasn't joined
+	Inspected bool  // Inspect succeeded
+	Problem   error // why Inspect failed, or why the stage continues without this worker
+	New       bool  // it didn't belong to a cluster when it was inspected
 
 	Restarted time.Time // when RestartK0s or StartK0s last succeeded, on the host's clock
 
-	certifiedNode string // the Node in the certificate of a worker's kubelet, signed by KubeletCA
-	namesake      bool   // another controller has the same hostname
-	hooksPending  bool   // an interrupted run set up the host, but didn't run its "after" hooks
+	kubelet      kubelet // of a worker; other packages read it from the state
+	namesake     bool    // another controller has the same hostname
+	hooksPending bool    // an interrupted run set up the host, but didn't run its "after" hooks
+}
+
+// kubelet is what the kubeconfig of a worker's kubelet says. It's zero if the worker hasn't joined.
+type kubelet struct {
+	server string // URL of the API
+	ca     string // fingerprint of the CA that it trusts
+	node   string // the Node in its certificate, signed by that CA
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

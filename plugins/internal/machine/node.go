@@ -19,7 +19,7 @@ import (
 // readNodeName finds the name of the Node that the host has the credentials for. Without them, it stays unknown.
 func (m *Machine) readNodeName(ctx context.Context, kubeconfig, ca []byte) {
 	if credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig); err == nil {
-		m.certifiedNode = kube.CertifiedNode(credentials, ca)
+		m.kubelet.node = kube.CertifiedNode(credentials, ca)
 	}
 }
 
@@ -52,8 +52,8 @@ func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {
 		func(n kube.Node) bool { return hasAddressOf(n, m.Entry) && (!m.Inspected || n.Name == m.KubeletName()) },
 	}
 	switch {
-	case m.certifiedNode != "":
-		ways = []func(kube.Node) bool{named(m.certifiedNode)}
+	case m.kubelet.node != "":
+		ways = []func(kube.Node) bool{named(m.kubelet.node)}
 	case m.Inspected && m.Entry.IsController():
 		ways = []func(kube.Node) bool{named(m.KubeletName())}
 	}

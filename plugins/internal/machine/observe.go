@@ -34,7 +34,7 @@ func (m *Machine) Observed() health.Host {
 func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) health.Worker {
 	w := health.Worker{Host: m.Observed()}
 	if m.Inspected {
-		w.Server, w.CA, w.Bypasses = m.APIServer, m.KubeletCA, m.Bypasses(lb)
+		w.Server, w.CA, w.Bypasses = m.kubelet.server, m.kubelet.ca, m.bypasses(lb)
 	}
 	if n := m.OwnNode(nodes); n != nil {
 		w.Name, w.Node = n.Name, n.Name

@@ -9,10 +9,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Bypasses reports whether a worker's kubelet connects to another address than that of the load balancer.
-func (m *Machine) Bypasses(lb *config.LoadBalancer) bool {
-	address, _ := kube.ServerHost(m.APIServer)
-	return m.Inspected && !m.New && !lb.Internal() && !config.SameAddress(address, lb.Address)
+// bypasses reports whether a worker's kubelet connects to another address than that of the load balancer.
+func (m *Machine) bypasses(lb *config.LoadBalancer) bool {
+	address, _ := kube.ServerHost(m.kubelet.server)
+	return !m.New && !lb.Internal() && !config.SameAddress(address, lb.Address)
 }
 
 // Repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the
@@ -25,6 +25,6 @@ func (m *Machine) Repoint(ctx context.Context, server string) error {
 	if err := errors.Join(m.K0s.SetKubeletServer(ctx, server), service.Start(ctx)); err != nil {
 		return err
 	}
-	m.APIServer = server
+	m.kubelet.server = server
 	return nil
 }

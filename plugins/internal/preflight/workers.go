@@ -17,7 +17,7 @@ import (
 func Workers(ctx context.Context, cp *controlplane.Scope, workers []*machine.Machine) []error {
 	problems := WorkerRoles(ctx, cp, workers)
 	for _, m := range workers {
-		problems = append(problems, cp.State.Identity().CheckWorkers(m.ObservedWorker(nil, cp.File.LoadBalancer))...)
+		problems = append(problems, cp.State.Identity().CheckWorkers(cp.ObservedWorker(m))...)
 	}
 	return problems
 }
@@ -40,10 +40,11 @@ func WorkerRoles(ctx context.Context, cp *controlplane.Scope, workers []*machine
 func checkServers(ctx context.Context, cp *controlplane.Scope, workers []*machine.Machine) []error {
 	id := cp.State.Identity()
 	return machine.Problems(machine.Each(ctx, workers, cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
-		if !cp.Existed() || !id.UsesOtherAddress(m.ObservedWorker(nil, cp.File.LoadBalancer)) {
+		w := cp.ObservedWorker(m)
+		if !cp.Existed() || !id.UsesOtherAddress(w) {
 			return nil
 		}
-		certificate, err := machine.ServingCertificate(ctx, m.Conn, net.JoinHostPort(kube.ServerHost(m.APIServer)))
+		certificate, err := machine.ServingCertificate(ctx, m.Conn, net.JoinHostPort(kube.ServerHost(w.Server)))
 		if err != nil {
 			return nil //nolint:nilerr // the server doesn't respond
 		}
@@ -61,6 +62,6 @@ func checkServers(ctx context.Context, cp *controlplane.Scope, workers []*machin
 		}
 		return fmt.Errorf("it's a worker of another control plane with the same CA, at %s: if that's a removed "+
 			"controller, reset it. Otherwise, remove the worker from the cluster file. If this cluster is a restored copy, "+
-			"delete the worker's Node with `kubectl delete node`", m.APIServer)
+			"delete the worker's Node with `kubectl delete node`", w.Server)
 	}))
 }

@@ -227,7 +227,7 @@ func (r *run) cordon(h *host, cordoned bool) error {
 
 // eachProxy is like eachBalancer, but includes an external load balancer.
 func (r *run) eachProxy(do func(*host) error) error {
-	if r.file.kind == external {
+	if r.file.kind.isExternal() {
 		return do(r.at(r.file.address))
 	}
 	return r.eachBalancer(do)
@@ -261,7 +261,10 @@ func (l removal) checkCanDrain(lb *host) error {
 
 // removeServers is like Kind.Remove.
 func (r *run) removeServers(addresses []netip.Addr, enabled func(*host) bool) error {
-	if r.file.kind != external {
+	if r.file.kind == kubeVIP {
+		return nil // it ends with k0s
+	}
+	if !r.file.kind.isExternal() {
 		return r.setServers(r.servers(enabled))
 	}
 	lb := r.at(r.file.address)

@@ -55,12 +55,32 @@ func (r *run) servers(enabled func(*host) bool) (servers []server, complete bool
 
 // setServers is like Kind.Add.
 func (r *run) setServers(servers []server, complete bool) error {
-	if r.file.kind != external {
-		return r.eachBalancer(func(lb *host) error { return r.configureHAProxy(lb, servers, complete) })
+	switch {
+	case r.file.kind.isExternal():
+		return r.addToAppliance(servers)
+	case r.file.kind == kubeVIP && len(filter(servers, isEnabled)) == len(servers):
+		return r.await(r.seed, "reaches the virtual address", func() bool {
+			return r.route(usersNetwork, r.file.address) != nil
+		})
 	}
+	return r.eachBalancer(func(lb *host) error { return r.configureHAProxy(lb, servers, complete) })
+}
+
+// addToAppliance adds the enabled servers. Without a program, the user also adds those that don't run yet.
+func (r *run) addToAppliance(servers []server) error {
 	lb := r.at(r.file.address)
+	isMissing := func(s server) bool { return !lb.proxy.server(s.address).enabled }
+	if r.file.kind == manual && slices.ContainsFunc(filter(servers, isEnabled), isMissing) {
+		if err := r.change(lb, "the user adds all servers", func() {
+			for _, s := range servers {
+				lb.proxy.set(server{s.address, true})
+			}
+		}); err != nil {
+			return err
+		}
+	}
 	for _, s := range filter(servers, isEnabled) {
-		if !lb.proxy.server(s.address).enabled {
+		if isMissing(s) {
 			if err := r.change(lb, "add "+s.address.String(), func() { lb.proxy.set(s) }); err != nil {
 				return err
 			}

@@ -28,7 +28,7 @@ func (r *run) checkSetUp(c plan.Check) error {
 			r.checkUnlistedBalancers())
 	case plan.BalancersWork:
 		return errors.Join(checkEach(r.file.balancers, r.checkWorks),
-			problemIf(r.file.kind == external && slices.ContainsFunc(r.controllers, isNew) && !r.clientsHaveAPI(),
+			problemIf(r.file.kind.isExternal() && slices.ContainsFunc(r.controllers, isNew) && !r.clientsHaveAPI(),
 				"the load balancer forwards to no controller"))
 	case plan.NoDataWasMovedAside:
 		return problemIf(r.seed.hasKept, "an interrupted restore has moved the data of %s aside", r.seed)

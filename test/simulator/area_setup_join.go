@@ -122,7 +122,7 @@ func (r *run) undoJoin(h *host, mayReset bool) error {
 
 func (r *run) createToken(joining role) (*token, error) {
 	t := &token{server: r.clientAddress(), expires: r.now.Add(tokenLifetime)}
-	if r.file.kind.isInternal() {
+	if r.file.kind.isInternal() || r.file.kind == kubeVIP && joining == controller {
 		t.server = r.seed.address
 	}
 	if r.file.kind.isK0s() && joining == worker {

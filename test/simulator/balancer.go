@@ -12,18 +12,31 @@ const (
 	oneHAProxy kind = iota
 	twoHAProxies
 	external // with a program that adds servers
+	manual   // like external, but the user makes the changes that the command asks for
+	kubeVIP  // the user's kube-vip assigns the address to a controller
 	multicast
 	unicast
 	none
-	kinds // their number
 )
 
 func (k kind) String() string {
 	return [...]string{
-		"one HAProxy", "two HAProxies", "an external load balancer", "k0s's own load balancing",
-		"k0s's own load balancing with unicast", "no load balancer",
+		"one HAProxy", "two HAProxies", "an external load balancer", "an external load balancer without a program",
+		"kube-vip", "k0s's own load balancing", "k0s's own load balancing with unicast", "no load balancer",
 	}[k]
 }
+
+// anyKind returns a random kind. Those that the user runs share one chance, because commands do little with them.
+func (s *scenario) anyKind() kind {
+	k := pick(s, []kind{oneHAProxy, twoHAProxies, external, multicast, unicast, none})
+	if k == external {
+		return pick(s, []kind{external, manual, kubeVIP})
+	}
+	return k
+}
+
+// isExternal reports whether it's an appliance.
+func (k kind) isExternal() bool { return k == external || k == manual }
 
 // isK0s reports whether it's k0s's own load balancing.
 func (k kind) isK0s() bool { return k == multicast || k == unicast }
@@ -52,9 +65,12 @@ func (w *world) setBalancer(c *cluster, k kind) {
 		f.address = f.balancers[0].address
 	case twoHAProxies:
 		f.balancers, f.address = []*host{w.newHost(c, balancer), w.newHost(c, balancer)}, w.newAddress()
-	case external:
+	case external, manual:
 		h := w.newHost(c, appliance)
 		h.proxy, f.address = proxy{installed: true, configured: true, running: true}, h.address
+	case kubeVIP:
+		f.address = w.newAddress()
+		w.kubeVIPs = append(w.kubeVIPs, f.address)
 	case multicast, unicast:
 		f.address = w.newAddress()
 	}
@@ -68,7 +84,7 @@ func (w *world) route(network int, address netip.Addr) *host {
 	case len(holders) == 0:
 	case holders[0].role != controller:
 		candidates = w.backends(holders[0])
-	case holders[0].address == address:
+	case holders[0].address == address, slices.Contains(w.kubeVIPs, address):
 		candidates = holders
 	default: // k0s forwards to the API servers that the holder knows
 		candidates = filter(w.hosts, func(h *host) bool {
@@ -90,7 +106,8 @@ func (w *world) holders(network int, address netip.Addr) []*host {
 			continue
 		}
 		wants := h.address == address || h.proxy.running && h.proxy.virtual == address ||
-			h.loaded.balances && h.loaded.virtual == address && h.ready
+			h.loaded.balances && h.loaded.virtual == address && h.ready ||
+			h.loaded.external == address && h.serves() && slices.Contains(w.kubeVIPs, address) // it needs a Lease
 		yields := wants && slices.ContainsFunc(holders, func(other *host) bool {
 			return !other.loaded.unicast || slices.Contains(other.loaded.peers, h.address)
 		})

@@ -334,7 +334,8 @@ func (s *scenario) useWrongFile(c *cluster) {
 	}
 	switch h := s.apiFor(original); s.rand.IntN(3) {
 	case 0:
-		if from.kind == none || from.kind == external && slices.ContainsFunc(right.controllers, hasCA) {
+		isUsers := from.kind.isExternal() || from.kind == kubeVIP
+		if from.kind == none || isUsers && slices.ContainsFunc(right.controllers, hasCA) {
 			return
 		}
 		c.file.kind, c.file.address, c.file.balancers, c.file.syncer = from.kind, from.address, from.balancers, from.syncer

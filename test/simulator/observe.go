@@ -52,7 +52,9 @@ func (r *run) observeForStatus() *health.Snapshot {
 		e.VirtualAddress = r.observeAddress(f.balancers, health.BalancersKeepalived)
 	case multicast, unicast:
 		e.VirtualAddress = r.observeAddress(f.controllers, health.K0sKeepalived)
-	case external:
+	case kubeVIP:
+		e.VirtualAddress = r.observeAddress(f.controllers, health.UsersKeepalived)
+	case external, manual:
 		e.Forwarding = r.observeForwarding(s.Etcd.Members)
 	}
 	s.Settings = &health.Settings{Syncer: f.syncer}

@@ -160,7 +160,7 @@ func (s *scenario) newCluster(name string, controllers, workers int) *cluster {
 	for range workers {
 		c.file.add(s.newHost(c, worker))
 	}
-	s.setBalancer(c, kind(s.rand.IntN(int(kinds))))
+	s.setBalancer(c, s.anyKind())
 	c.file.syncer = c.file.canRunSyncer() && s.oneIn(2)
 	return c
 }

@@ -13,6 +13,7 @@ type world struct {
 	clusters []*cluster
 	now      time.Time
 	lastID   uint64
+	kubeVIPs []netip.Addr // that kube-vip assigns to a controller with that externalAddress
 }
 
 // cluster is what the user thinks of as one cluster. A restored copy is another one, although it has the same CA.

@@ -57,7 +57,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
 		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
 			fix(d.command("To change that", "ha-init")), true
-	case w.Joined() && w.CA == d.CA() && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
+	case w.Joined() && d.Identity().HasCA(w.CA) && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
 		return finding(NodeNotReady, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
 			detail("A kubelet only registers when it starts, and a restore deletes Nodes that are newer than the backup.").
 			fix(h.serviceAction("To register it again", "restart", k0s.WorkerService)), true

@@ -165,9 +165,9 @@ const resumeWithin = time.Hour
 
 // restoredOn returns the controller on which an unfinished restore of this backup has put the data.
 func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
-	withData := filter(reachable(s), hasData)
+	withData, restored := filter(reachable(s), hasData), s.Identity().OfBackup(g.Backup.CA)
 	i := slices.IndexFunc(withData, func(c controller) bool {
-		return c.Checkpoint != nil && c.CA == g.Backup.CA && bytes.Equal(c.Checkpoint.Backup, g.Backup.Snapshot) &&
+		return c.Checkpoint != nil && restored.HasCA(c.CA) && bytes.Equal(c.Checkpoint.Backup, g.Backup.Snapshot) &&
 			(c.Checkpoint.Restoring || g.Began.Sub(c.Checkpoint.Restored).Abs() < resumeWithin)
 	})
 	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has

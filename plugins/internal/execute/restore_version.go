@@ -52,16 +52,19 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 	if b.wanted.Version, err = chooseVersion(file.K0s, b.wanted, cp.Version(), keep); err != nil {
 		return b, []error{err}
 	}
+	restored := cp.State.Identity().OfBackup(file.Fingerprint)
 	b.changing = machine.Filter(cp.Hosts(), func(m *machine.Machine) bool {
-		if m.New || caOf(cp, m) != file.Fingerprint || b.wanted.Version == "" {
+		if m.New || !restored.HasCA(caOf(cp, m)) || b.wanted.Version == "" {
 			return false
 		}
 		return b.tooNew(m.Facts.K0sVersion) || m.Entry.IsController() && !k0s.SameVersion(m.Facts.K0sVersion, b.wanted.Version)
 	})
 	var forNew, forOthers []error
 	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, nil, b.wanted, "")
-	// Only a controller's binary can be copied to other hosts. The stage in which it rejoins reports its problems.
-	wrong, _ := machine.WrongBinaries(ctx, controlplane.Machines(cp.Controllers()), b.wanted)
+	var wrong []*machine.Machine
+	if len(b.changing) > 0 { // they can copy a controller's binary. An error doesn't matter, because the copy is verified
+		wrong, _ = machine.WrongBinaries(ctx, controlplane.Machines(cp.Controllers()), b.wanted)
+	}
 	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, wrong, cp.Donors(), b.wanted)
 	return b, append(forNew, forOthers...)
 }

@@ -23,10 +23,13 @@ func (m *Machine) hasWrongBinary(ctx context.Context, wants config.K0s) (bool, e
 		return false, nil
 	}
 	got, err := Digest(ctx, m.Conn, m.Facts.K0sPath)
-	if err == nil && got != want && m.Entry.UseExistingK0s {
+	if err != nil || got == want {
+		return false, err
+	}
+	if m.Entry.UseExistingK0s {
 		err = fmt.Errorf("%s: %w", m.Facts.K0sPath, wrongChecksum(got, want))
 	}
-	return got != want, err
+	return true, err
 }
 
 // WrongBinaries returns the hosts whose k0s binary has the wanted version, but not the pinned checksum. No host may use

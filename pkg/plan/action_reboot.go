@@ -50,7 +50,8 @@ func (a PutBack) effect(p prediction) {
 		p.eachController([]Host{a.Server.Host}, p.start)
 	}
 	p.eachWorker([]Host{a.Server.Worker}, func(w *worker) {
-		w.Service, w.Bypasses = "active", w.Bypasses && !a.Server.Repoint
+		p.startWorker(w)
+		w.Bypasses = w.Bypasses && !a.Server.Repoint
 	})
 }
 

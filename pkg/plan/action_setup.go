@@ -194,11 +194,19 @@ func (a JoinWorkers) Describe() Description { return a.describe("join-workers", 
 
 func (a JoinWorkers) effect(p prediction) {
 	p.eachWorker(a.Hosts, func(w *worker) {
-		if w.Service = "active"; !w.Joined() {
-			w.Server, w.CA, w.Node = cmp.Or(p.Endpoint.URL, "the seed's"), p.CA(), w.Name
+		if !w.Joined() {
+			w.Node = w.Name
 			p.changeObjects(func(o *health.Objects) { o.Nodes = append(o.Nodes, kube.Node{Name: w.Node, Ready: true}) })
 		}
+		p.startWorker(w)
 	})
+}
+
+// startWorker starts k0s on a worker, which also finishes a join.
+func (p prediction) startWorker(w *worker) {
+	if w.Service = "active"; !w.Joined() {
+		w.Server, w.CA = cmp.Or(p.Endpoint.URL, "the seed's"), p.CA()
+	}
 }
 
 // RepointWorkers makes the kubelets of workers use the load balancer, one after the other.

@@ -225,6 +225,15 @@ func TestMaintenance(t *testing.T) {
 	}.run(t, EndMaintenance{Host: "w1"})
 }
 
+func TestPuttingAWorkerBackFinishesItsJoin(t *testing.T) {
+	d := healthyDraft(1, 0)
+	d.addWorker()
+	last := len(d.Workers) - 1
+	if s := After(d.Snapshot, PutBack{Server{Worker: HostOf(d.Workers[last].Host)}}); !s.Workers[last].Joined() {
+		t.Errorf("got %v", summarize(s))
+	}
+}
+
 func TestAStartedMemberGivesAWaitingOneItsQuorum(t *testing.T) {
 	d := healthyDraft(2, 0)
 	d.stop(1)

@@ -20,8 +20,8 @@ const (
 	showsRisks  Rule = "rule 4: no risky action runs that the user hasn't seen"
 	adviceWorks Rule = "rule 5: once the faults end, the fixes that ha-status prints lead to a healthy cluster"
 	converges   Rule = "rule 6: after a success, the same goal changes nothing"
-	predicts    Rule = "the effects of the actions predict the state after an undisturbed stage"
-	neverPanics Rule = "nothing panics"
+	predicts    Rule = "the rule that the effects of the actions predict the state after an undisturbed stage"
+	neverPanics Rule = "the rule that nothing panics"
 )
 
 // violation is how a rule was broken.

@@ -104,6 +104,12 @@ func TestRestoreSparesHosts(t *testing.T) {
 	members[1] = controllerWorker(withPods)[0]
 	s.write(clusterFile{members: members})
 	s.mustInit()
+	state := "ls /var/lib/k0s/own-file"
+	if !s.simulated() { // konnectivity's agent won't do, because k0s replaces it whenever a controller stops
+		s.sh(guide[0], fmt.Sprintf(`k0s kubectl run own --image=%s --overrides='{"spec": {"nodeName": %q}}' --command -- /pause own &&
+k0s kubectl wait --for=condition=Ready --timeout=2m pod/own`, s.pauseImage(withPods), withPods))
+		state += " && pgrep -fx '/pause own'"
+	}
 	s.update(0, "--start-maintenance", formerly)
 	s.update(0, "--start-maintenance", guide[2])
 	s.backup(0, "--output-file", "backup.tar.gz")
@@ -114,13 +120,8 @@ func TestRestoreSparesHosts(t *testing.T) {
 
 	t.Run("a controller fails to join", func(t *testing.T) {
 		s := s.in(t)
-		state := "ls /var/lib/k0s/own-file"
-		if !s.simulated() {
-			state += " && pgrep -x pause"
-		}
-		s.sh(withPods, "touch /var/lib/k0s/own-file")
+		before := s.sh(withPods, "touch /var/lib/k0s/own-file && "+state)
 		s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
-		before := s.sh(withPods, state)                     // until k0s stopped, it could replace konnectivity's agent
 		cut := s.at(joining, func(ctx context.Context) error { return s.host(withPods).Cut(ctx, s.host(guide[0])) })
 		r := s.follow(haRecover, cut, append(restore, "--timeout=30s")...)
 		s.heal(withPods)

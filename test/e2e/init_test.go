@@ -118,6 +118,7 @@ func TestFewControllersBehindTwoLoadBalancers(t *testing.T) {
 		more:      []string{"address: " + s.lbAddress(), "check: tls"},
 	}
 	s.write(file)
+	s.sh(secondBalancer, "cp /etc/haproxy/haproxy.cfg /root/original.cfg")
 	s.mustInit()
 	s.checkControlPlane(1)
 	s.checkServers(loadBalancer, guide[0])
@@ -129,9 +130,22 @@ func TestFewControllersBehindTwoLoadBalancers(t *testing.T) {
 		t.Errorf("ha-init must say that two controllers tolerate no failure")
 	}
 	s.checkControlPlane(2)
+	s.checkNodes("prod-2")
+
+	// ha-recover needs a configured HAProxy, so ha-init has to set one up without a quorum.
+	s.sh(secondBalancer, "cp /root/original.cfg /etc/haproxy/haproxy.cfg && systemctl restart haproxy")
+	s.must(s.host(guide[1]).Kill(t.Context()))
+	r := s.haInit()
+	t.Log(r.stderr)
+	if s.says(r, "only the load balancer", "ha-recover"); r.code == 0 {
+		t.Error("ha-init must fail without a quorum")
+	}
+	s.checkServers(secondBalancer, guide[0])
+	s.must(s.host(guide[1]).Start(t.Context()))
+	s.checkControlPlane(2)
+	s.mustInit()
 	s.checkServers(loadBalancer, guide[:2]...)
 	s.checkServers(secondBalancer, guide[:2]...)
-	s.checkNodes("prod-2")
 
 	s.eject(0, "prod-2", "--yes", "--skip-snapshot", "--allow-single")
 	s.checkControlPlane(1)

@@ -99,8 +99,11 @@ func (cp *Scope) WorkerNodes(ctx context.Context) ([]kube.Node, error) {
 }
 
 // SavedFile returns the cluster file in the ConfigMap kubectl-ha. It's nil if the control plane isn't running, or has no
-// valid one.
+// valid one. It's also nil if the API is down, and the stage is planned for that.
 func (cp *Scope) SavedFile(ctx context.Context) (*config.File, error) {
+	if cp.planned.WithoutAPI && cp.Seed != nil && !cp.Observed(cp.Seed).Serving() {
+		return nil, nil
+	}
 	k, err := cp.API(ctx)
 	if errors.Is(err, ErrNotRunning) {
 		return nil, nil

@@ -67,7 +67,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.JoinWorkers:
 		return join.Workers(cp, e.machines(a.Hosts))
 	case plan.RepointWorkers:
-		return repointWorkers(e.cp, lb.Config, e.machines(a.Hosts))
+		return repointWorkers(cp, lb.Config, e.machines(a.Hosts))
 	case plan.ClearTokens:
 		return machine.ClearTokens(s, e.machines(a.Hosts))
 	case plan.AllowSyncer:

@@ -67,9 +67,6 @@ func (e *Executor) warnOfRemains(ctx context.Context) {
 
 // readConfigMap returns the cluster file in the ConfigMap kubectl-ha. It's nil if the API is down, or has no valid one.
 func readConfigMap(ctx context.Context, cp *controlplane.Scope) *config.File {
-	if !cp.Observed(cp.Seed).Serving() {
-		return nil
-	}
 	ctx, cancel := cp.WithRequestTimeout(ctx)
 	defer cancel()
 	saved, _ := cp.SavedFile(ctx) // the other checks don't need the API

@@ -56,8 +56,8 @@ func (o *Options) findWorker(ctx context.Context, hosts *observe.Observer) (plan
 func (o *Options) hostOf(ctx context.Context, hosts *observe.Observer, n kube.Node, nodes []kube.Node) *machine.Machine {
 	entries := o.workers
 	owns := func(m *machine.Machine) bool {
-		w := m.ObservedWorker(nodes, hosts.Balancers.Config)
-		return w.Node == n.Name && (w.CA == "" || hosts.State().Identity().HasCA(w.CA))
+		own := m.OwnNode(nodes)
+		return own != nil && own.Name == n.Name && !m.TrustsOtherCA(hosts.State().Identity())
 	}
 	likely := slices.DeleteFunc(slices.Clone(entries), func(h *config.HostEntry) bool { return !machine.IsNodeOf(n, h) })
 	for _, candidates := range [][]*config.HostEntry{likely, entries} {

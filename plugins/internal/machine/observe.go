@@ -42,6 +42,12 @@ func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) hea
 	return w
 }
 
+// TrustsOtherCA reports whether a worker's kubelet trusts another cluster's CA, even if the rest of its inspection has
+// failed.
+func (m *Machine) TrustsOtherCA(id health.Identity) bool {
+	return m.kubelet.ca != "" && !id.HasCA(m.kubelet.ca)
+}
+
 // Observed returns the state of a host from its facts, or from the problem that prevents getting them.
 func Observed(conn config.Connection, facts *host.Facts, problem error) health.Host {
 	if facts == nil && problem == nil { // the inspection ended before it got to this host

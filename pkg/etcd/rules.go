@@ -170,43 +170,55 @@ func CanMoveLeader(s State, to uint64) error {
 
 // Successor returns the healthy voter that's the most up to date, without the leader and the excepted members.
 func Successor(s State, except ...uint64) (Member, bool) {
-	return s.best(func(m Member) bool {
+	followers := s.ranked(func(m Member) bool {
 		return !m.Learner && s.Healthy(m) && m.ID != s.Leader() && !slices.Contains(except, m.ID)
 	})
+	if len(followers) == 0 {
+		return Member{}, false
+	}
+	return followers[0], true
 }
 
-// SnapshotSource returns the voter to take a snapshot from: the most up-to-date one, and preferably not the leader. It
-// needs no quorum, because a snapshot matters most after the quorum is lost. But if there is one, the voter has to be
-// part of it: a member from before a restore can have a higher index.
+// SnapshotSource returns the first of SnapshotSources.
 func SnapshotSource(s State) (Member, error) {
-	eligible := func(m Member) bool {
+	sources, err := SnapshotSources(s)
+	if err != nil {
+		return Member{}, err
+	}
+	return sources[0], nil
+}
+
+// SnapshotSources returns the voters to take a snapshot from: the most up-to-date one first, and followers before the
+// leader. It needs no quorum, because a snapshot matters most after the quorum is lost. Then, it leaves out the voters
+// that are behind. With a quorum, the voters have to be part of it: a member from before a restore can have a higher
+// index.
+func SnapshotSources(s State) ([]Member, error) {
+	sources := s.ranked(func(m Member) bool {
 		view, answered := s.Views[m.ID]
 		current := !s.HasQuorum() || view.HasQuorum()
 		return answered && current && !m.Learner && !slices.Contains(s.Alarms(), Alarm{Member: m.ID, Type: Corrupt})
-	}
-	source, found := s.best(eligible)
-	for _, m := range s.Members {
-		if eligible(m) && !SameHistory(s.Views[m.ID], s.Views[source.ID]) {
-			return Member{}, &HistoryError{m.Name, source.Name}
-		}
-	}
-	if !found {
-		return Member{}, errors.New("no voter with an intact database is reachable: bring a controller back first, " +
+	})
+	if len(sources) == 0 {
+		return nil, errors.New("no voter with an intact database is reachable: bring a controller back first, " +
 			"or run `kubectl ha-recover -f FILE`, which keeps a copy of each controller's data")
 	}
-	return source, nil
+	best := s.Views[sources[0].ID]
+	for _, m := range sources {
+		if !SameHistory(s.Views[m.ID], best) {
+			return nil, &HistoryError{m.Name, sources[0].Name}
+		}
+	}
+	isBehind := func(m Member) bool { return !s.HasQuorum() && s.Views[m.ID].Status.Applied < best.Status.Applied }
+	return slices.DeleteFunc(sources, isBehind), nil
 }
 
-// best returns the most up-to-date member that's eligible. Between equal members, it prefers a follower to the leader.
-func (s State) best(eligible func(Member) bool) (Member, bool) {
+// ranked returns the eligible members, the most up-to-date one first. Between equal members, the leader comes last.
+func (s State) ranked(eligible func(Member) bool) []Member {
 	var candidates []Member
 	for _, m := range s.Members {
 		if eligible(m) {
 			candidates = append(candidates, m)
 		}
-	}
-	if len(candidates) == 0 {
-		return Member{}, false
 	}
 	leads := func(m Member) int {
 		if m.ID == s.Leader() {
@@ -214,13 +226,13 @@ func (s State) best(eligible func(Member) bool) (Member, bool) {
 		}
 		return 0
 	}
-	return slices.MinFunc(candidates, func(a, b Member) int {
+	return slices.SortedFunc(slices.Values(candidates), func(a, b Member) int {
 		return cmp.Or(
 			-cmp.Compare(s.Views[a.ID].Status.Applied, s.Views[b.ID].Status.Applied),
 			cmp.Compare(leads(a), leads(b)),
 			cmp.Compare(a.Name, b.Name),
 		)
-	}), true
+	})
 }
 
 // CanDefragment returns an error if it isn't safe to defragment, which blocks one member after another for a while. It

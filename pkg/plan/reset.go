@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
@@ -95,8 +94,7 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		recent = g.Began.Sub(earlier.Taken).Abs() < resumeWithin
 		repair = s.Selection.Suggest("kubectl ha-status")
 	)
-	source, err := etcd.SnapshotSource(s.Etcd)
-	sources := filter(s.Controllers, func(c controller) bool { return err == nil && c.MemberID == source.ID })
+	source, err := BackupSource(s)
 	switch {
 	case g.SkipBackup:
 		a.Skipped = "disabled by --skip-backup"
@@ -105,16 +103,16 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 	case len(health.UnfinishedRestore(s)) > 0:
 		return a, fmt.Errorf("can't take a backup, because a restore hasn't finished: to finish it, run `%s`. If its "+
 			"backup is all you need, rerun with --skip-backup", s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP"))
-	case len(sources) > 0:
-		a.Path, a.From = g.Backups.Next, HostOf(sources[0].Host)
+	case err == nil:
+		a.Path, a.From = g.Backups.Next, source
 	case !data && !unknown:
 		a.Skipped = "the hosts have no data"
 	case earlier.Path != "":
-		return a, fmt.Errorf("can't take a backup, because etcd isn't running, and %s is from %s: if that's recent "+
+		return a, fmt.Errorf("can't take a backup, because k0s isn't running, and %s is from %s: if that's recent "+
 			"enough, rerun with --skip-backup. Otherwise, start the cluster first: see `%s`", earlier.Path,
 			earlier.Taken.Local().Format(time.DateTime), repair)
 	default:
-		return a, fmt.Errorf("can't take a backup, because etcd works on no reachable controller: to repair that, see "+
+		return a, fmt.Errorf("can't take a backup, because k0s works on no reachable controller: to repair that, see "+
 			"`%s`. To delete the data and the backups on the hosts for good, rerun with --skip-backup", repair)
 	}
 	return a, nil

@@ -89,7 +89,7 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 		InstallK0s{On: fresh},
 		StageVersion{On: on(filter(controllers, hasCA), restartedWorkers(s, checkpoint.OutOfService)...)},
 		UnpackBackup{On: one(seed), Began: g.Began},
-		BackUpPresent{On: on(backupSource(s))},
+		backUpPresent(s),
 		stop,
 		MoveDataAside{On: on(controllers), WithData: on(replaced).Hosts},
 		ChangeVersion{On: on(filter(controllers, hasCA))},
@@ -210,13 +210,12 @@ func restartedWorkers(s *health.Snapshot, outOfService []string) []worker {
 // isStopped reports whether k0s is known not to run on a worker that has joined.
 func isStopped(w worker) bool { return w.Joined() && !w.Starts() }
 
-// backupSource returns the controller with the most recent data, or nothing if none can take a backup.
-func backupSource(s *health.Snapshot) []controller {
-	source, err := etcd.SnapshotSource(s.Etcd)
-	if err != nil || len(health.UnfinishedRestore(s)) > 0 {
-		return nil
+// backUpPresent saves the present data, unless no controller can take a backup.
+func backUpPresent(s *health.Snapshot) (a BackUpPresent) {
+	if source, err := BackupSource(s); err == nil && len(health.UnfinishedRestore(s)) == 0 {
+		a.Hosts = []Host{source}
 	}
-	return filter(s.Controllers, func(c controller) bool { return c.MemberID == source.ID && c.Running })
+	return a
 }
 
 // foreignHosts returns the IDs of the controllers and workers that belong to another cluster.

@@ -1,8 +1,13 @@
 package plan
 
-import "github.com/kubectl-ha/kubectl-ha/pkg/health"
+import (
+	"fmt"
 
-// This file is for code that needs a seed outside of a stage.
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+)
+
+// This file is for code that needs a seed or a backup outside of a stage.
 
 // Seed returns the controller through which to reach etcd and the API, or a zero value if none is reachable. Among
 // equals, it keeps the present one.
@@ -22,4 +27,23 @@ func CheckSeed(s *health.Snapshot) []error {
 	}
 	_, problems := membersOf(s, chooseSeed(s, inspected(s)))
 	return problems
+}
+
+// BackupSource returns the controller with the most recent data that can take a backup. `k0s backup` needs k0s's status
+// socket, which only exists once the API server has been ready.
+func BackupSource(s *health.Snapshot) (Host, error) {
+	sources, err := etcd.SnapshotSources(s.Etcd)
+	if err != nil {
+		return Host{}, err
+	}
+	for _, m := range sources {
+		for _, c := range s.Controllers {
+			if c.MemberID == m.ID && c.Running {
+				return HostOf(c.Host), nil
+			}
+		}
+	}
+	return Host{}, fmt.Errorf("k0s hasn't started on any controller with the most recent data: see `%s`, or save "+
+		"only etcd's data with `%s`", s.Selection.Suggest("kubectl ha-status"),
+		s.Selection.Suggest("kubectl etcd-members snapshot etcd.db"))
 }

@@ -116,7 +116,7 @@ func (r *run) takeLastBackup(a plan.TakeLastBackup) error {
 		return nil
 	}
 	h := r.find(a.From.ID)
-	if err := r.ask(h); err != nil || !h.etcdResponds {
+	if err := r.ask(h); err != nil || !h.etcdResponds || !h.ready {
 		return cmp.Or(err, errNoAPI)
 	}
 	if missing := r.cluster.owed & r.seen.reachableWrites &^ h.data.writes; missing != 0 {

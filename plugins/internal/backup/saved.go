@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
@@ -23,15 +22,14 @@ func Source(cp *controlplane.Scope) (*controlplane.Controller, []error) {
 	if findings := health.UnfinishedRestore(s); len(findings) > 0 {
 		return nil, findings.Errors()
 	}
-	source, err := etcd.SnapshotSource(s.Etcd)
+	source, err := plan.BackupSource(s)
 	switch {
 	case len(s.Etcd.Views) == 0:
 		return nil, plan.CheckSeed(s)
 	case err != nil:
 		return nil, []error{err}
 	}
-	i := slices.IndexFunc(s.Controllers, func(c health.Controller) bool { return c.MemberID == source.ID })
-	return cp.Find(s.Controllers[i].ID), nil
+	return cp.Find(source.ID), nil
 }
 
 // Saved is a backup on a controller.

@@ -1,9 +1,8 @@
 package haeject
 
 import (
-	"testing"
-
 	"strings"
+	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -44,6 +43,11 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 		"host forges a certificate": {first, func(w *workers) {
 			machinetest.NewAuthority(t).Certify(w.w1, "w2")
 		}, false, "w1", first},
+		"host has joined another cluster with the same name": {"w1", func(w *workers) {
+			other := machinetest.NewAuthority(t)
+			w.JoinWorker(first, "https://10.10.4.10:6443", other.PEM)
+			other.Certify(w.w1, "w1")
+		}, false, "w1", ""},
 		"Node has a controller's label": {"w1", func(w *workers) {
 			w.nodes[0].Labels = map[string]string{kube.ControlPlaneLabel: kube.ControlPlaneRole}
 		}, false, "w1", first},

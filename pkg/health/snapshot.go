@@ -76,6 +76,8 @@ type Host struct {
 	Folders          k0s.Folders   `json:",omitzero"` // in its entry
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
+	// HooksPending says that a command has begun to set up the host, but hasn't run its "after" hooks.
+	HooksPending bool `json:",omitempty"`
 
 	Drift Drift `json:",omitzero"`
 

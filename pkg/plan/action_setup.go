@@ -12,14 +12,16 @@ import (
 // This file has the actions that set up hosts.
 
 // PrepareHosts sets the hostname of new hosts, and copies the files in their entries.
-type PrepareHosts struct {
-	On
-	noEffect
-}
+type PrepareHosts struct{ On }
 
 // Describe implements Action.
 func (a PrepareHosts) Describe() Description {
 	return a.describe("prepare", "Set hostnames and copy files")
+}
+
+// The state doesn't say which hosts have hooks, so the effect assumes that all do.
+func (a PrepareHosts) effect(p prediction) {
+	p.eachHost(a.Hosts, func(h *health.Host) { h.HooksPending = true })
 }
 
 // CopyFiles gives controllers the files that their k0s.yaml names, from the members.
@@ -36,13 +38,25 @@ func (a CopyFiles) Describe() Description {
 // RunHooks runs the commands that the cluster file has for hosts that a command sets up.
 type RunHooks struct {
 	On
-	noEffect
 	When string // "before" or "after"
 }
 
 // Describe implements Action.
 func (a RunHooks) Describe() Description {
 	return a.describe("hooks-"+a.When, `Run "`+a.When+`" hooks`)
+}
+
+func (a RunHooks) effect(p prediction) {
+	if a.When == "after" {
+		p.eachHost(a.Hosts, func(h *health.Host) { h.HooksPending = false })
+	}
+}
+
+// afterHooks runs the "after" hooks on the new hosts, and on those that an earlier stage or run has set up.
+func afterHooks(controllers []controller, workers []worker) RunHooks {
+	return RunHooks{When: "after", On: on(
+		filter(controllers, func(c controller) bool { return isNew(c) || c.HooksPending }),
+		filter(workers, func(w worker) bool { return isNewWorker(w) || w.HooksPending })...)}
 }
 
 // InstallK0s installs the k0s binary on new hosts.

@@ -162,7 +162,7 @@ func ejectCases() map[string]ejectCase {
 		"replace a healthy one": {3, "cp1", by("cp4"), nil, want{
 			"stage 1", "seed(cp2)", check(RoutesAreOpen), check(NodeCanBeDrained), "join(cp4)", "stage 2", "seed(cp2)",
 			"add-to-load-balancer", "add-to-file", "drain-load-balancer", "stop-controller(cp1)", "remove-member",
-			"reset(cp1)", "remove-from-load-balancer", "remove-from-file", "delete-objects", "hooks-after(cp2 cp3 cp4",
+			"reset(cp1)", "remove-from-load-balancer", "remove-from-file", "delete-objects", "hooks-after(cp4)",
 			"!stage 3",
 		}},
 		"replace a dead one": {3, "cp3", by("cp4"), off(3), want{

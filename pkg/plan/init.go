@@ -130,7 +130,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		return c.Bypasses && hasData(c) && !HostOf(c.Host).In(on(members).Hosts)
 	})
 	stage.addIf(stage.Last,
-		RunHooks{On: on(controllers, workers...), When: "after"},
+		afterHooks(controllers, workers),
 		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
 	)
 	return stage

@@ -30,10 +30,11 @@ func initCases() goalCases {
 		// Join tokens and kubeconfigs contain the load balancer's address, so HAProxy has to work first.
 		"new hosts": {0, 3, nil, []string{
 			string(KubeconfigIsOurs), "install-k0s(cp1 cp2 cp3 w1)", "start-first(cp1)", "configure-load-balancer", "await-api",
-			"join(cp2 cp3)", "add-to-load-balancer", "join-workers(w1)", "verify", "hooks-after", "!repair-kubernetes-default",
-			"!affects",
+			"join(cp2 cp3)", "add-to-load-balancer", "join-workers(w1)", "verify", "hooks-after(cp1 cp2 cp3 w1)",
+			"!repair-kubernetes-default", "!affects",
 		}},
-		"healthy":        {3, 0, nil, []string{"repair-kubernetes-default", "!start-first", "!join", "!affects"}},
+		"healthy":        {3, 0, nil, []string{"repair-kubernetes-default", "!start-first", "!join", "!hooks-after", "!affects"}},
+		"pending hooks":  {3, 0, func(d draft) { d.cp(2).HooksPending = true }, []string{"hooks-after(cp2)", "!hooks-before"}},
 		"one controller": {1, 2, nil, []string{"copy-files(cp2 cp3)", "join(cp2 cp3)", "!start-first"}},
 		"all are stopped": {3, 0, func(d draft) { d.stop(1, 2, 3) },
 			[]string{"start-first(cp1 cp2 cp3)", "await-api", "!stage 2", "!" + string(NoDataWasMovedAside)}},

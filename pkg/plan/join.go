@@ -100,7 +100,7 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 	}
 	g.verify = []Action{
 		VerifyCluster{},
-		RunHooks{On: on(staying, workers...), When: "after"},
+		afterHooks(staying, workers),
 		DeleteCheckpoints{on(filter(staying, hasCheckpoint))},
 	}
 	return g

@@ -104,11 +104,19 @@ func restoreCases() goalCases {
 			d.crash(1)
 			d.renumber(1)
 		}, replaces("cp1")},
+		"only one API server has started": {3, 0, func(d draft) { d.cp(1).Running, d.cp(2).Running = false, false },
+			[]string{"save-backup(cp3)"}},
+		"only a member that's behind could take a backup": {3, 0, func(d draft) {
+			d.changeView(func(v *etcd.View) { v.Status.Applied++ }, 1)
+			d.splitNetwork()
+			d.cp(1).Running = false
+		}, []string{"!save-backup"}},
 		"a rerun may have the original's workers in its file": {1, 0, func(d draft) { d.markRestored(0).Restoring = true },
 			[]string{string(WorkersUseOurServers), "restart-workers(w1)"}},
 		"a worker stays out of service while the restored API is down": {1, 0, func(d draft) {
 			d.markRestored(0).OutOfService = []string{d.Workers[0].Target}
 			d.stop(1)
+			d.cp(1).HooksPending, d.Workers[0].HooksPending = true, true
 		}, []string{"ignored(w1)", "hooks-after(cp1)"}},
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 // printPlan prints all stages. For the first one, it also asks the hosts what exactly would change.
@@ -18,7 +17,7 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 			if i == 0 && !(needsAPI && stage.Scope.WithoutAPI) || isCheckedInAdvance(p, a) {
 				steps = append(steps, named(e.step(a), a))
 			} else {
-				steps = append(steps, named(e.laterStep(stage, a), a))
+				steps = append(steps, named(e.laterStep(a), a))
 			}
 		}
 	}
@@ -40,21 +39,12 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 
 // laterStep describes an action that can't ask the hosts yet. The plan has to show everything from the cluster file
 // that runs as root, even on hosts that only an earlier stage makes new.
-func (e *Executor) laterStep(stage plan.Stage, action plan.Action) step.Step {
-	fresh, _ := plan.Find[plan.PrepareHosts](plan.Plan{stage})
-	var hosts []*machine.Machine
-	for _, m := range e.machines(action.Describe().Hosts) {
-		later := *m
-		later.New = m.New || m.In(fresh.Hosts)
-		hosts = append(hosts, &later)
-	}
-	switch a := action.(type) {
-	case plan.PrepareHosts:
-		return machine.Prepare(e.cp.Settings, hosts)
-	case plan.RunHooks:
-		return machine.RunHooks(e.cp.Settings, hosts, a.When)
+func (e *Executor) laterStep(action plan.Action) step.Step {
+	switch action.(type) {
+	case plan.PrepareHosts, plan.RunHooks:
+		return e.step(action)
 	case plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found them
-		return e.step(a)
+		return e.step(action)
 	}
 	return step.Step{}
 }

@@ -19,13 +19,7 @@ const pendingHooks = "/etc/k0s/kubectl-ha.hooks"
 // RunHooks runs the commands that the cluster file has for new hosts. The stage is "before" or "after".
 func RunHooks(s *Settings, hosts []*Machine, stage string) step.Step {
 	due := func() []*Machine {
-		var list []*Machine
-		for _, m := range Working(hosts) {
-			if (m.New || stage == "after" && m.hooksPending) && len(m.hooks(stage)) > 0 {
-				list = append(list, m)
-			}
-		}
-		return list
+		return Filter(Working(hosts), func(m *Machine) bool { return len(m.hooks(stage)) > 0 })
 	}
 	return step.Step{
 		Skip: step.SkipIfNone(due, "no new host has hooks"),

@@ -96,7 +96,7 @@ type Machine struct {
 
 	kubelet      kubelet // of a worker; other packages read it from the state
 	namesake     bool    // another controller has the same hostname
-	hooksPending bool    // an interrupted run set up the host, but didn't run its "after" hooks
+	hooksPending bool    // see health.Host.HooksPending
 }
 
 // kubelet is what the kubeconfig of a worker's kubelet says. It's zero if the worker hasn't joined.
@@ -109,7 +109,7 @@ type kubelet struct {
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it
 // returns the new one.
 func (m *Machine) Name() string {
-	if m.rename() {
+	if m.New && m.needsHostname() {
 		return strings.ToLower(m.Entry.Hostname)
 	}
 	return strings.ToLower(m.Facts.Hostname)

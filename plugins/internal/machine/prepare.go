@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -19,7 +18,7 @@ import (
 // Prepare copies the files of new hosts. It also sets the hostname of new controllers, if others have the same one.
 func Prepare(s *Settings, hosts []*Machine) step.Step {
 	changing := func() []*Machine {
-		return slices.DeleteFunc(FilterNew(hosts), func(m *Machine) bool { return !m.rename() && len(m.Entry.Files) == 0 })
+		return Filter(Working(hosts), func(m *Machine) bool { return m.needsHostname() || len(m.Entry.Files) > 0 })
 	}
 	return step.Step{
 		Skip:   step.SkipIfNone(changing, "no new host needs it"),
@@ -30,15 +29,15 @@ func Prepare(s *Settings, hosts []*Machine) step.Step {
 	}
 }
 
-// rename reports whether the host gets a new hostname. Usually, the field hostname only names the Node, like in k0sctl.
-func (m *Machine) rename() bool {
-	return m.New && m.namesake && m.Entry.Hostname != "" && m.Entry.Hostname != m.Facts.Hostname
+// needsHostname reports whether Prepare sets the hostname. Usually, that field only names the Node, like in k0sctl.
+func (m *Machine) needsHostname() bool {
+	return m.namesake && m.Entry.Hostname != "" && m.Entry.Hostname != m.Facts.Hostname
 }
 
 func detailPrepare(hosts []*Machine) ([]string, error) {
 	var lines []string
 	for _, m := range hosts {
-		if m.rename() {
+		if m.needsHostname() {
 			lines = append(lines, fmt.Sprintf("%s: hostname %s", m.Conn.Name(), m.Entry.Hostname))
 		}
 		for _, f := range m.files() {
@@ -68,7 +67,7 @@ func CheckFiles(hosts []*Machine) []error {
 }
 
 func (m *Machine) prepare(ctx context.Context, s *Settings) error {
-	if m.rename() {
+	if m.needsHostname() {
 		// hostnamectl needs systemd. Without it, set the name in the file and in the kernel.
 		command := shell.Format("hostnamectl set-hostname %[1]s 2>/dev/null || "+
 			"{ echo %[1]s >/etc/hostname && hostname %[1]s; }", m.Entry.Hostname)

@@ -42,7 +42,7 @@ func TestPrepare(t *testing.T) {
 	w.Hosts["10.10.0.2"].State.Hostname, w.Hosts["10.10.2.2"].State.Hostname = "debian", "debian" // k0s needs different ones
 	hosts := w.Machines()
 	machine.FindNamesakes(hosts)
-	s := machine.Prepare(w.Settings, hosts)
+	s := machine.Prepare(w.Settings, machine.FilterNew(hosts))
 
 	lines, err := s.Detail(t.Context())
 	want := "root@10.10.0.2:22: hostname CP-1\ncp-1: file /etc/motd\ncp-1: file /var/lib/k0s/images/a.tar\n" +
@@ -103,36 +103,22 @@ DOWNLOAD && chmod 0700 "$part" && end_file`
 const pendingHooks = "/etc/k0s/kubectl-ha.hooks"
 
 // If a run is interrupted before the "after" hooks, a file on the host tells the next run about them.
-func TestNextRunRunsPendingHooks(t *testing.T) {
-	hooks := config.Hooks{Before: []string{"echo before"}, After: []string{"echo after"}}
-	for name, c := range map[string]struct {
-		prepare func(w *machinetest.World)
-		before  bool
-		after   bool
-	}{
-		"new host":                         {func(*machinetest.World) {}, true, true},
-		"existing host with pending hooks": {func(w *machinetest.World) { w.ControlPlane("10.10.0.2"); w.Hosts["10.10.0.2"].Files[pendingHooks] = "" }, false, true},
-		"existing host":                    {func(w *machinetest.World) { w.ControlPlane("10.10.0.2") }, false, false},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := machinetest.New(t, machinetest.ClusterFile)
-			w.File.Cluster.Hosts[0].Hooks = hooks
-			c.prepare(w)
-			hosts := w.Machines()
-			for stage, want := range map[string]bool{"before": c.before, "after": c.after} {
-				reason, err := machine.RunHooks(w.Settings, hosts, stage).Skip(t.Context())
-				if err != nil || (reason == "") != want {
-					t.Errorf("%s: skip reason %q, %v", stage, reason, err)
-				}
-			}
-			if err := machine.RunHooks(w.Settings, hosts, "after").Run(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			did := w.Hosts["10.10.0.2"].Did()
-			if ran := strings.Contains(did, "run echo after\nrun rm -f "+pendingHooks); ran != c.after {
-				t.Errorf("did:\n%s", did)
-			}
-		})
+func TestPendingHooks(t *testing.T) {
+	w := machinetest.New(t, machinetest.ClusterFile)
+	for _, h := range w.File.Cluster.Hosts {
+		h.Hooks = config.Hooks{After: []string{"echo after"}}
+	}
+	w.ControlPlane("10.10.0.2")
+	w.Hosts["10.10.0.2"].Files[pendingHooks] = ""
+	hosts := w.Machines()
+	if first, second := hosts[0].Observed().HooksPending, hosts[1].Observed().HooksPending; !first || second {
+		t.Errorf("got HooksPending %t and %t, want it only on the first host", first, second)
+	}
+	if err := machine.RunHooks(w.Settings, hosts[:1], "after").Run(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if did := w.Hosts["10.10.0.2"].Did(); !strings.Contains(did, "run echo after\nrun rm -f "+pendingHooks) {
+		t.Errorf("did:\n%s", did)
 	}
 }
 

@@ -112,8 +112,9 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 			"enough, rerun with --skip-backup. Otherwise, start the cluster first: see `%s`", earlier.Path,
 			earlier.Taken.Local().Format(time.DateTime), repair)
 	default:
-		return a, fmt.Errorf("can't take a backup, because k0s works on no reachable controller: to repair that, see "+
-			"`%s`. To delete the data and the backups on the hosts for good, rerun with --skip-backup", repair)
+		return a, fmt.Errorf("can't take a backup, because k0s works on no controller with the most recent data: to "+
+			"repair that, see `%s`. To delete the data and the backups on the hosts for good, rerun with --skip-backup",
+			repair)
 	}
 	return a, nil
 }

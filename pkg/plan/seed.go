@@ -38,7 +38,7 @@ func BackupSource(s *health.Snapshot) (Host, error) {
 	}
 	for _, m := range sources {
 		for _, c := range s.Controllers {
-			if c.MemberID == m.ID && c.Running {
+			if c.MemberID == m.ID && (c.Running || !c.Listed) { // Running is only known for those in the file
 				return HostOf(c.Host), nil
 			}
 		}

@@ -106,6 +106,13 @@ func TestEncryption(t *testing.T) {
 	s.sh(guide[0], "k0s kubectl get secrets -A -o json | k0s kubectl replace -f -")
 	apply("key1")
 
+	// Someone adds an invalid key by hand, and no API server starts. Only etcd can say that no Secret needs that key.
+	for _, name := range guide {
+		s.sh(name, `sed -i 's/}]}}/}, {name: short, secret: YQ==}]}}/' /etc/k0s/encryption.yaml && `+
+			"{ systemctl kill --signal=KILL k0scontroller; systemctl restart k0scontroller; }")
+	}
+	s.update(0)
+
 	s.haJoin(0, s.target("cp4"))
 	s.checkUpdated()
 	// The cluster file no longer has the key, so ha-join has to copy the key from the controllers.

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/encryption"
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -78,11 +80,7 @@ func checkUnused(ctx context.Context, cp *controlplane.Scope, use encryption.Use
 	if !use.Checkable() {
 		return fmt.Errorf("%s, which older objects may still need: keep it in the last place", lacks)
 	}
-	client, err := cp.Etcd(ctx)
-	var values [][]byte
-	if err == nil {
-		values, err = client.Values(ctx, use.Prefix())
-	}
+	values, err := latestValues(ctx, cp, use.Prefix())
 	switch {
 	case err != nil:
 		return fmt.Errorf("%s, and etcd can't say whether they still need it: %w: keep it for now", lacks, err)
@@ -91,4 +89,20 @@ func checkUnused(ctx context.Context, cp *controlplane.Scope, use encryption.Use
 			"`kubectl get secrets -A -o json | kubectl replace -f -`", lacks)
 	}
 	return nil
+}
+
+// latestValues reads keys from the most up-to-date etcd member. A repair needs that while no API server starts, and
+// while the seed's member is down or behind.
+func latestValues(ctx context.Context, cp *controlplane.Scope, prefix string) ([][]byte, error) {
+	s := cp.State
+	source, err := etcd.SnapshotSource(s.Etcd)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(s.Controllers, func(c health.Controller) bool { return c.MemberID == source.ID })
+	client, err := cp.Find(s.Controllers[i].ID).Etcd(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return client.Values(ctx, prefix)
 }

@@ -6,19 +6,18 @@ import "github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 type Drift struct {
 	Unknown *Cause `json:",omitempty"` // why the host couldn't be compared
 
-	Differs   bool   // k0s has to restart, with other settings or to finish an update
-	Immutable *Cause `json:",omitempty"` // why one of these settings can't change on a running host
-	Running   bool   // k0s has a process
-	Bundles   bool   // an image bundle is among the files that differ
+	Changes   []string // why k0s has to restart: other settings, or an update that hasn't finished
+	Immutable *Cause   `json:",omitempty"` // why one of these settings can't change on a running host
+	Running   bool     // k0s has a process
+	Bundles   bool     // an image bundle is among the files that differ
 
 	Version         string // of the running k0s, or else of its binary
 	Upgrade         string // the new version or local binary; empty if k0s stays the same
 	BadVersion      *Cause `json:",omitempty"` // why the host can't change to that version
-	Interrupted     bool   // an update has started, but not finished
-	PreviousVersion string // from before that update; empty if the host can't roll back
+	PreviousVersion string // from before an unfinished update; empty if the host can't roll back
 
-	NodeDiffers bool // its Node needs other labels or taints
-	Evicts      bool // one of the new taints evicts pods
+	NodeChanges []string // in its Node's labels and taints
+	Evicts      bool     // one of the new taints evicts pods
 
 	// The other fields are for controllers.
 	WorkerConfig   bool        // a setting in k0s.yaml differs that workers get from the controllers
@@ -39,7 +38,7 @@ type ClusterDrift struct {
 	// The other fields are about the ClusterConfig object of k0s's dynamic configuration.
 	Unknown      *Cause      `json:",omitempty"` // why it couldn't be compared
 	Exists       bool        // it exists, and k0s uses it after the update
-	Differs      bool        // it has to change
+	Changes      []string    // that it needs
 	Immutable    *Cause      `json:",omitempty"` // why it can't change
 	WorkerConfig bool        // a setting differs that workers get from the controllers
 	Charts       []k0s.Chart // after the update

@@ -78,6 +78,9 @@ type Host struct {
 	Bypasses bool `json:",omitempty"`
 	// HooksPending says that a command has begun to set up the host, but hasn't run its "after" hooks.
 	HooksPending bool `json:",omitempty"`
+	// Updating says that an update hasn't finished, so the host still has its previous settings for a rollback. On
+	// workers, it's only observed for ha-update.
+	Updating bool `json:",omitempty"`
 
 	Drift Drift `json:",omitzero"`
 
@@ -144,7 +147,6 @@ type Controller struct {
 	Balances        bool   `json:",omitempty"` // that load balancing is enabled
 
 	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
-	Updating   bool            `json:",omitempty"` // it still has the previous settings of an update, for a rollback
 
 	// Restarted is when this command has restarted k0s there, on this machine's clock. It's only set for plans.
 	Restarted time.Time `json:",omitzero"`

@@ -66,7 +66,11 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 		if err := cluster.Check(ctx, p[0]); err != nil {
 			return err
 		}
-		if unseen := p.Unseen(confirmed); len(unseen) > 0 {
+		unseen := p.Unseen(confirmed)
+		if len(done) == 0 { // a repair can reveal more differences, such as those in objects
+			unseen = append(unseen, p[0].UnseenDiffs(confirmed[0])...)
+		}
+		if len(unseen) > 0 {
 			return &ChangedError{Unseen: unseen}
 		}
 		if slices.ContainsFunc(done, func(stage plan.Stage) bool { return sameActions(stage, p[0]) }) {

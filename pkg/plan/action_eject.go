@@ -23,11 +23,11 @@ type Removal struct {
 // RemovalAction is an action in this file.
 type RemovalAction interface {
 	Action
-	PartOf() Removal
+	Parent() Removal
 }
 
-// PartOf implements RemovalAction.
-func (r Removal) PartOf() Removal { return r }
+// Parent implements RemovalAction.
+func (r Removal) Parent() Removal { return r }
 
 // Reachable reports whether actions can work on the target's host.
 func (r Removal) Reachable() bool { return r.Host.ID != "" }

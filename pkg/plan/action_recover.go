@@ -176,7 +176,7 @@ func (a ResetControllers) effect(p prediction) { p.eachController(a.Hosts, p.res
 func (p prediction) reset(c *controller) {
 	p.stop(c)
 	h := c.Host
-	h.Service, h.Disabled, h.Bypasses = "absent", false, false
+	h.Service, h.Disabled, h.Bypasses, h.Updating = "absent", false, false, false
 	*c = controller{Host: h, Listed: c.Listed, Address: c.Address, Zone: c.Zone, Unused: true}
 }
 

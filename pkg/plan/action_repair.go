@@ -177,8 +177,8 @@ func (DisarmAlarm) effect(p prediction) {
 type RestartFailed struct {
 	Restart
 	Losses
-	// Down have a failed etcd or API server. If one of them recovers by itself, it has clients again, and is left to
-	// the update.
+	// Down have a failed etcd or API server. A controller that recovers by itself has clients again, so the repair
+	// leaves it to the update.
 	Down []Host
 }
 
@@ -190,7 +190,9 @@ func (a RestartFailed) Describe() Description {
 func (a RestartFailed) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		d := &c.Drift
-		d.Differs, d.Repairable, d.WorkerConfig = upgrades(*d) || d.Dynamic != d.RepairDynamic, false, false
+		if d.Repairable, d.WorkerConfig = false, false; !upgrades(*d) && d.Dynamic == d.RepairDynamic {
+			d.Changes = nil
+		}
 		c.Config = nil
 		p.restart(c)
 	})

@@ -120,7 +120,7 @@ func (a UpdateNodes) Describe() Description {
 }
 
 func (a UpdateNodes) effect(p prediction) {
-	p.eachServer(a.Hosts, func(h *health.Host) { h.Drift.NodeDiffers, h.Drift.Evicts = false, false })
+	p.eachServer(a.Hosts, func(h *health.Host) { h.Drift.NodeChanges, h.Drift.Evicts = nil, false })
 }
 
 // MarkWorkers starts the update of workers that need a restart because of the controllers' settings. Once the
@@ -133,20 +133,22 @@ func (a MarkWorkers) Describe() Description {
 }
 
 func (a MarkWorkers) effect(p prediction) {
-	p.eachWorker(a.Hosts, func(w *worker) { w.Drift.Interrupted, w.Drift.Differs = true, true })
+	p.eachWorker(a.Hosts, func(w *worker) { w.Updating, w.Drift.Changes = true, []string{"finish the update"} })
 }
+
+func clusterConfig() Host { return Host{ID: "ClusterConfig", Name: "the ClusterConfig object"} }
 
 // UpdateClusterConfig changes k0s's dynamic configuration.
 type UpdateClusterConfig struct{ Losses }
 
 // Describe implements Action.
 func (a UpdateClusterConfig) Describe() Description {
-	object := []Host{{ID: "ClusterConfig", Name: "the ClusterConfig object"}}
+	object := []Host{clusterConfig()}
 	return Description{ID: "update-clusterconfig", Title: "Update the ClusterConfig object",
 		Consequences: append(a.consequences(), Consequence{NoRisk, "k0s applies changes in %s at once.", object})}
 }
 
-func (UpdateClusterConfig) effect(p prediction) { p.Drift.Differs, p.Drift.WorkerConfig = false, false }
+func (UpdateClusterConfig) effect(p prediction) { p.Drift.Changes, p.Drift.WorkerConfig = nil, false }
 
 // UpdateControllers gives controllers their new settings, in this order. It stops at the first controller that doesn't
 // work with its new settings, and rolls that one back.
@@ -164,7 +166,7 @@ func (a UpdateControllers) Describe() Description {
 func (a UpdateControllers) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		applySettings(&c.Host)
-		c.Updating, c.RunningVersion = false, c.Version
+		c.RunningVersion = c.Version
 		p.restart(c)
 	})
 }
@@ -175,7 +177,7 @@ func applySettings(h *health.Host) {
 	if _, err := k0s.ParseVersion(d.Upgrade); err == nil { // the version of a local binary isn't known yet
 		h.Version, d.Version = d.Upgrade, d.Upgrade
 	}
-	d.Differs, d.Repairable, d.WorkerConfig, d.QuotaDiffers, d.Interrupted = false, false, false, false, false
+	d.Changes, d.Repairable, d.WorkerConfig, d.QuotaDiffers, h.Updating = nil, false, false, false, false
 	d.Upgrade, d.PreviousVersion = "", ""
 }
 

@@ -31,7 +31,7 @@ func (Init) next(s *health.Snapshot) Stage {
 func isUnconfigured(b health.LoadBalancer) bool { return b.Setup != nil && b.Setup.Block == nil }
 
 // setUpBalancers only configures HAProxy, and leaves the controllers alone. The commands that repair a controller
-// need that, and the rest of Init needs those repairs.
+// need HAProxy, and the rest of Init needs those repairs.
 func setUpBalancers(s *health.Snapshot) Stage {
 	seed := chooseSeed(s, inServiceFirst(s))
 	failed := filter(except(s.Controllers, seed), func(c controller) bool {
@@ -199,8 +199,8 @@ func checkPeers(s *health.Snapshot, controllers []controller, members []etcd.Mem
 	return problems
 }
 
-// withNewPeers returns the controllers whose unicast peers may change. A controller that joins a running cluster turns
-// on its load balancing once the others know it. Those of a new cluster know each other from the start,
+// withNewPeers returns the controllers whose unicast peers may change. A joining controller turns on its load
+// balancing once the members list it as a peer. The controllers of a new cluster list each other from the start,
 // unless a host still has the k0s.yaml of a previous cluster.
 func withNewPeers(s *health.Snapshot, seed controller, controllers, members []controller) []controller {
 	grows := hasCA(seed) && len(members) < len(controllers)

@@ -31,6 +31,7 @@ type Stage struct {
 	Scope    Scope
 	Removal  *Removal // what the checks of a removal are about
 	Actions  []Action
+	Diffs    []Diff // that the user sees together with the plan of an update
 	// Incomplete are the parts of the goal that the stage leaves out. The command fails with them at its end.
 	Incomplete []error
 	// Last is set if the goal is reached after this stage.
@@ -137,6 +138,31 @@ func (p Plan) Unseen(seen Plan) []Consequence {
 		}
 	}
 	return unseen
+}
+
+// Diff is how a host or an object differs from the cluster file.
+type Diff struct {
+	Subject  Host
+	Changes  []string
+	Unstable bool // the next observation may find other changes, although nothing has happened
+}
+
+// UnseenDiffs returns a consequence if the stage has changes that the user didn't see in an earlier version of it.
+func (stage Stage) UnseenDiffs(seen Stage) []Consequence {
+	var subjects []Host
+	for _, d := range stage.Diffs {
+		isOutdated := func(known Diff) bool {
+			isNew := func(change string) bool { return !slices.Contains(known.Changes, change) }
+			return known.Subject.ID == d.Subject.ID && !known.Unstable && slices.ContainsFunc(d.Changes, isNew)
+		}
+		if slices.ContainsFunc(seen.Diffs, isOutdated) {
+			subjects = append(subjects, d.Subject)
+		}
+	}
+	if len(subjects) == 0 {
+		return nil
+	}
+	return []Consequence{{Restarts, "Other settings would change on %s.", subjects}}
 }
 
 // ChangesNothing reports whether the stage leaves a state as it is. Its actions may still correct parts of the cluster

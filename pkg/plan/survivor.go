@@ -99,7 +99,7 @@ func (c Candidate) chosenBefore() bool {
 }
 
 // replacesSurvivor reports whether the user has started k0s again, although an interrupted recovery had chosen another
-// survivor. Without a quorum, that doesn't change the data. But it has to count again, because the survivor may be lost.
+// survivor. Without a quorum, the data stays the same. The candidate counts again, because the survivor may be lost.
 func (c Candidate) replacesSurvivor() bool {
 	return !c.chosenBefore() && c.Starts() && onlyHasFiles(c.Controller)
 }
@@ -274,7 +274,7 @@ func mostRecent(candidates []Candidate) int {
 }
 
 // checkSameHistory returns an error if the indexes of two candidates can't be compared. That includes a voter whose
-// etcd has failed: if a recovery has removed it, it may have served clients until it was told so.
+// etcd has failed: a voter that a recovery has removed may have served clients until it learned of its removal.
 func checkSameHistory(candidates []Candidate) error {
 	var known []Candidate
 	for _, c := range candidates {

@@ -31,7 +31,25 @@ func (g Update) next(s *health.Snapshot) Stage {
 	if stage, needed := g.repair(s); needed {
 		return stage
 	}
-	return g.update(s)
+	stage := g.update(s)
+	stage.Diffs = diffsOf(s)
+	return stage
+}
+
+// diffsOf returns how the hosts and the ClusterConfig object differ from the cluster file. Where k0s keeps starting
+// and ending, differences come and go. So repairs have no diffs, and those of an unfinished update are unstable.
+func diffsOf(s *health.Snapshot) []Diff {
+	diffs := []Diff{{Subject: clusterConfig(), Changes: s.Drift.Changes}}
+	add := func(h health.Host) {
+		diffs = append(diffs, Diff{HostOf(h), slices.Concat(h.Drift.Changes, h.Drift.NodeChanges), h.Updating})
+	}
+	for _, c := range s.Controllers {
+		add(c.Host)
+	}
+	for _, w := range s.Workers {
+		add(w.Host)
+	}
+	return diffs
 }
 
 // update doesn't restart k0s anywhere until the new settings are checked. Workers come last, because a kubelet can't be
@@ -42,9 +60,9 @@ func (g Update) update(s *health.Snapshot) Stage {
 	var (
 		newConfig   = ChangesWorkerConfig(s)
 		allWorkers  = stage.chooseUpdatedWorkers(s)
-		workers     = filter(allWorkers, func(w worker) bool { return w.Drift.Differs || newConfig })
+		workers     = filter(allWorkers, func(w worker) bool { return differs(w.Drift) || newConfig })
 		controllers = inUpdateOrder(s, filter(voters, func(c controller) bool {
-			return c.Drift.Differs || g.Restart && !hasRestarted(c, g.Began)
+			return differs(c.Drift) || g.Restart && !hasRestarted(c, g.Began)
 		}))
 		where = func(condition func(health.Drift) bool) On {
 			return on(filter(voters, func(c controller) bool { return condition(c.Drift) }),
@@ -57,7 +75,7 @@ func (g Update) update(s *health.Snapshot) Stage {
 		restart = UpdateControllers{Restart: restartOf(s, controllers), Renew: g.Restart}
 		object  = UpdateClusterConfig{Losses: lossesOf(s, voters, controllers)}
 	)
-	if !s.Drift.Differs {
+	if !objectDiffers(s) {
 		restart.Losses = object.Losses
 	}
 
@@ -66,12 +84,12 @@ func (g Update) update(s *health.Snapshot) Stage {
 	stage.add(
 		CopyBundles{where(func(d health.Drift) bool { return d.Bundles })},
 		UpdateNodes{
-			On:      where(func(d health.Drift) bool { return d.NodeDiffers }),
+			On:      where(func(d health.Drift) bool { return len(d.NodeChanges) > 0 }),
 			Evicted: where(func(d health.Drift) bool { return d.Evicts }).Hosts,
 		},
 	)
 	stage.addIf(newConfig, MarkWorkers{on(nil, workers...)})
-	stage.addIf(s.Drift.Differs, object)
+	stage.addIf(objectDiffers(s), object)
 	stage.add(restart)
 	stage.addIf(len(admins) > 0, RenewKubeconfigs{admins})
 	stage.add(UpdateWorkers{
@@ -108,7 +126,7 @@ func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
 			skip(&stage.Scope.Ignored, w.ID+": `kubectl ha-init` hasn't added it yet")
 		case w.Drift.Unknown != nil:
 			stage.refuse(w.Drift.Unknown.Err())
-		case !w.Starts() && !w.Drift.Interrupted: // someone may be working on the host
+		case !w.Starts() && !w.Updating: // someone may be working on the host
 			skip(&stage.Scope.Tolerated, w.ID+": k0s isn't running")
 		case w.Drift.BadVersion != nil:
 			skip(&stage.Scope.Ignored, w.Drift.BadVersion.Text)
@@ -128,7 +146,7 @@ func inUpdateOrder(s *health.Snapshot, controllers []controller) []controller {
 		switch {
 		case c.K0sLeader: // it works, even if its update was interrupted
 			return 4
-		case c.Drift.Interrupted:
+		case c.Updating:
 			return 0
 		case !c.Running:
 			return 1
@@ -197,13 +215,15 @@ func ChangesWorkerConfig(s *health.Snapshot) bool {
 	})
 }
 
-func upgrades(d health.Drift) bool { return d.Upgrade != "" }
+func upgrades(d health.Drift) bool          { return d.Upgrade != "" }
+func differs(d health.Drift) bool           { return len(d.Changes) > 0 }
+func objectDiffers(s *health.Snapshot) bool { return len(s.Drift.Changes) > 0 }
 
 // beginsUpgrade reports whether all voters get a new version, and none has had it yet. After that, it's too late for
 // the backup that undoes the upgrade.
 func beginsUpgrade(voters []controller) bool {
 	return len(voters) > 0 && !slices.ContainsFunc(voters, func(c controller) bool {
-		return !upgrades(c.Drift) || c.Drift.Interrupted && !k0s.SameVersion(c.Drift.PreviousVersion, c.Drift.Version)
+		return !upgrades(c.Drift) || c.Updating && !k0s.SameVersion(c.Drift.PreviousVersion, c.Drift.Version)
 	})
 }
 
@@ -221,7 +241,7 @@ func lossesOf(s *health.Snapshot, voters, restarting []controller) Losses {
 		if c.Drift.Dynamic && s.Drift.Exists { // otherwise, k0s creates the object from k0s.yaml
 			charts = s.Drift.Charts
 		}
-		if HostOf(c.Host).In(on(restarting).Hosts) || c.Drift.Dynamic && s.Drift.Differs {
+		if HostOf(c.Host).In(on(restarting).Hosts) || c.Drift.Dynamic && objectDiffers(s) {
 			losses = losses.with(k0s.Losses(installedReleases(s), charts))
 		}
 	}

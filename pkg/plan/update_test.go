@@ -35,13 +35,15 @@ func (d draft) eachDrift(change func(*health.Drift)) {
 	change(&d.Workers[0].Drift)
 }
 
+var aSetting = []string{"a setting"}
+
 func (d draft) changeSettings() {
-	d.eachDrift(func(drift *health.Drift) { drift.Differs, drift.Repairable = true, true })
+	d.eachDrift(func(drift *health.Drift) { drift.Changes, drift.Repairable = aSetting, true })
 }
 
 func (d draft) changeVersion() {
 	d.Objects.Nodes[0].Version = "v1.36.3+k0s"
-	d.eachDrift(func(drift *health.Drift) { drift.Differs, drift.Upgrade = true, nextVersion })
+	d.eachDrift(func(drift *health.Drift) { drift.Changes, drift.Upgrade = []string{"k0s"}, nextVersion })
 }
 
 func (d draft) failAPI(controllers ...int) {
@@ -89,16 +91,16 @@ func updateCases() goalCases {
 			"stage-k0s(cp1 cp2 cp3 w1)", "save-backup", "update-controllers", "update-workers(w1)", "affects(w1)", "affects(w1)"),
 		"the upgrade has begun": withDrift(both(draft.changeVersion, func(d draft) { applySettings(&d.cp(2).Host) }),
 			"stage-k0s(cp1 cp3 w1)", "!save-backup"),
-		"the upgrade was interrupted": withDrift(both(draft.changeVersion, func(d draft) { d.cp(2).Drift.Interrupted = true }),
+		"the upgrade was interrupted": withDrift(both(draft.changeVersion, func(d draft) { d.cp(2).Updating = true }),
 			"!save-backup"),
 		"broken controllers come first": withDrift(both(draft.changeSettings, func(d draft) {
-			d.cp(1).Drift.Interrupted, d.cp(3).Running = true, false
+			d.cp(1).Updating, d.cp(3).Running = true, false
 		}), "update-controllers(cp1 cp3 cp2)"),
 		"k0s's leader comes last": withDrift(both(draft.changeSettings, func(d draft) { d.cp(2).K0sLeader = true }),
 			"update-controllers(cp3 cp1 cp2)"),
-		"a setting for workers": withDrift(func(d draft) { d.Drift.Differs, d.Drift.WorkerConfig = true, true },
+		"a setting for workers": withDrift(func(d draft) { d.Drift.Changes, d.Drift.WorkerConfig = aSetting, true },
 			"mark-workers(w1)", "update-clusterconfig", "update-workers(w1)", "!update-controllers"),
-		"only labels": withDrift(func(d draft) { d.Workers[0].Drift.NodeDiffers = true }, "update-nodes(w1)", "!update-workers"),
+		"only labels": withDrift(func(d draft) { d.Workers[0].Drift.NodeChanges = aSetting }, "update-nodes(w1)", "!update-workers"),
 		"a kubeconfig expires": withDrift(func(d draft) { d.Admins = []kube.Admin{{Expires: d.Taken}} },
 			"renew-kubeconfig", "!update-controllers"),
 
@@ -107,7 +109,7 @@ func updateCases() goalCases {
 		"a worker is stopped": withDrift(both(draft.changeSettings, func(d draft) { d.Workers[0].Service = "inactive" }),
 			"tolerated(w1)", "!update-workers"),
 		"a worker was stopped by an update": withDrift(both(draft.changeSettings, func(d draft) {
-			d.Workers[0].Service, d.Workers[0].Drift.Interrupted = "inactive", true
+			d.Workers[0].Service, d.Workers[0].Updating = "inactive", true
 		}), "update-workers(w1)"),
 		"a worker is in maintenance": withDrift(both(draft.changeSettings, func(d draft) { d.markAs("w1", health.MaintenanceMark) }),
 			"ignored(w1)", "!update-workers"),
@@ -234,6 +236,39 @@ func TestUpdateAfterARepairIsForeseen(t *testing.T) {
 	}
 }
 
+// A restart has the same consequences, whatever it changes. So the loop also compares the settings.
+func TestUnseenDiffs(t *testing.T) {
+	another := []string{"another setting"}
+	for name, c := range map[string]struct {
+		before, after func(draft)
+		want          string
+	}{
+		"the same":           {},
+		"fewer changes":      {after: func(d draft) { d.cp(2).Drift.Changes = nil }},
+		"another setting":    {after: func(d draft) { d.cp(2).Drift.Changes = another }, want: "cp2"},
+		"a label":            {after: func(d draft) { d.Workers[0].Drift.NodeChanges = another }, want: "w1"},
+		"a field in the API": {after: func(d draft) { d.Drift.Changes = another }, want: "the ClusterConfig object"},
+		"k0s keeps ending there": {
+			before: func(d draft) { d.cp(2).Updating = true }, after: func(d draft) { d.cp(2).Drift.Changes = another },
+		},
+	} {
+		stageWith := func(change func(draft)) Stage {
+			d := draft{withDrift(draft.changeSettings).state()}
+			if change != nil {
+				change(d)
+			}
+			return Make(d.Snapshot, Update{})[0]
+		}
+		var got string
+		for _, unseen := range stageWith(c.after).UnseenDiffs(stageWith(c.before)) {
+			got += health.List(Names(unseen.Subjects))
+		}
+		if got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
 func TestCheckSkew(t *testing.T) {
 	const v34, v35, v36 = "v1.34.9+k0s.0", "v1.35.6+k0s.0", "v1.36.3+k0s.2"
 	for name, c := range map[string]struct {
@@ -268,22 +303,22 @@ func TestLosses(t *testing.T) {
 		object      health.ClusterDrift
 		lost        bool
 	}{
-		"k0s.yaml keeps it":   {health.Drift{Differs: true, Charts: with}, health.ClusterDrift{}, false},
-		"k0s.yaml lacks it":   {health.Drift{Differs: true}, health.ClusterDrift{}, true},
+		"k0s.yaml keeps it":   {health.Drift{Changes: aSetting, Charts: with}, health.ClusterDrift{}, false},
+		"k0s.yaml lacks it":   {health.Drift{Changes: aSetting}, health.ClusterDrift{}, true},
 		"only workers change": {health.Drift{}, health.ClusterDrift{}, false},
-		"the object keeps it": {health.Drift{Differs: true, Dynamic: true}, health.ClusterDrift{Exists: true, Charts: with}, false},
-		"the object loses it": {health.Drift{Dynamic: true, Charts: with}, health.ClusterDrift{Exists: true, Differs: true}, true},
+		"the object keeps it": {health.Drift{Changes: aSetting, Dynamic: true}, health.ClusterDrift{Exists: true, Charts: with}, false},
+		"the object loses it": {health.Drift{Dynamic: true, Charts: with}, health.ClusterDrift{Exists: true, Changes: aSetting}, true},
 		"an outdated object returns": {
-			health.Drift{Differs: true, Dynamic: true, Charts: with}, health.ClusterDrift{Exists: true}, true,
+			health.Drift{Changes: aSetting, Dynamic: true, Charts: with}, health.ClusterDrift{Exists: true}, true,
 		},
-		"k0s creates the object": {health.Drift{Differs: true, Dynamic: true}, health.ClusterDrift{}, true},
-		"a repair loses it":      {health.Drift{Differs: true, Repairable: true}, health.ClusterDrift{}, true},
+		"k0s creates the object": {health.Drift{Changes: aSetting, Dynamic: true}, health.ClusterDrift{}, true},
+		"a repair loses it":      {health.Drift{Changes: aSetting, Repairable: true}, health.ClusterDrift{}, true},
 	} {
 		for _, helm := range []bool{true, false} {
 			d := draft{withServers(nil).state()}
 			d.Drift, d.Objects.Releases, c.controllers.InstallsCharts = c.object, []k0s.Release{{Chart: with[0]}}, helm
 			d.eachDrift(func(drift *health.Drift) { *drift = c.controllers })
-			if d.Workers[0].Drift.Differs = true; c.controllers.Repairable {
+			if d.Workers[0].Drift.Changes = aSetting; c.controllers.Repairable {
 				d.failAPI(1)
 			}
 			first := Make(d.Snapshot, Update{})[:1]

@@ -25,22 +25,22 @@ func TestAttacksFromObjects(t *testing.T) {
 	s.write(file)
 	s.sh(first, "mkdir -p /var/lib/k0s/images "+dataDir+" && cp -r /var/lib/k0s/images "+dataDir) // for the pods
 	s.mustInit()
-	note, err := s.api().SavedFile(t.Context())
+	saved, err := s.api().SavedFile(t.Context())
 	s.must(err)
 	address := func(name string) string { return s.host(name).Address().String() }
 	run := func(name string, f func(s *site)) {
 		t.Run(name, func(t *testing.T) {
 			s := s.in(t)
-			defer s.writeNote(note)
+			defer s.writeConfigMap(saved)
 			f(s)
 		})
 	}
 	forge := func(s *site, pairs ...string) {
-		forged := strings.NewReplacer(pairs...).Replace(note)
-		if forged == note {
-			s.t.Fatalf("the ConfigMap doesn't contain %q:\n%s", pairs[0], note)
+		forged := strings.NewReplacer(pairs...).Replace(saved)
+		if forged == saved {
+			s.t.Fatalf("the ConfigMap doesn't contain %q:\n%s", pairs[0], saved)
 		}
-		s.writeNote(forged)
+		s.writeConfigMap(forged)
 	}
 	status := func(s *site) result {
 		r := s.run(s.t.Context(), haStatus, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath(),
@@ -51,9 +51,9 @@ func TestAttacksFromObjects(t *testing.T) {
 	const kubelet = "k0s kubectl --kubeconfig /var/lib/k0s/kubelet.conf "
 
 	run("virtualIPs", func(s *site) {
-		cluster, _, _ := strings.Cut(note, "  k0s:")
+		cluster, _, _ := strings.Cut(saved, "  k0s:")
 		cluster, _, _ = strings.Cut(cluster, "---")
-		s.writeNote(cluster + "  k0s: {config: {spec: {network: {controlPlaneLoadBalancing: {enabled: true, " +
+		s.writeConfigMap(cluster + "  k0s: {config: {spec: {network: {controlPlaneLoadBalancing: {enabled: true, " +
 			`keepalived: {vrrpInstances: [{virtualIPs: ["fd00::1%x;id>marker"]}]}}}}}}` + "\n")
 		s.says(status(s), "1/1")
 		if found := s.sh(first, "ls /root/marker /marker 2>/dev/null || true"); found != "" {

@@ -177,11 +177,11 @@ func TestLoadBalancerChangedByHand(t *testing.T) {
 		if err := s.host("cp4").Kill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		note, err := s.api().SavedFile(t.Context())
-		if err != nil || strings.Contains(note, "command") {
-			t.Errorf("the ConfigMap must not contain a command: %v\n%s", err, note)
+		saved, err := s.api().SavedFile(t.Context())
+		if err != nil || strings.Contains(saved, "command") {
+			t.Errorf("the ConfigMap must not contain a command: %v\n%s", err, saved)
 		}
-		s.writeNote(note + "  command: " + s.path("change-load-balancer") + "\n")
+		s.writeConfigMap(saved + "  command: " + s.path("change-load-balancer") + "\n")
 		r := s.byKubeconfig(haEject, 0, "cp4", "--yes", "--skip-snapshot")
 		if !strings.Contains(r.stderr, "still has cp4 ("+s.host("cp4").Address().String()+"), remove it there") {
 			t.Error("the output must say what to change")

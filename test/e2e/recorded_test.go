@@ -29,7 +29,7 @@ func (s *site) byKubeconfig(plugin string, code int, args ...string) result {
 // withRecordedFile removes cp5 and adds it again without -f.
 func (s *site) withRecordedFile() {
 	all := append(slices.Clone(guide), "cp4", "cp5")
-	s.checkNote(all...)
+	s.checkConfigMap(all...)
 
 	// A restored copy has the same CA. No API responds at its address.
 	kubeconfig, err := os.ReadFile(s.path("kubeconfig"))
@@ -44,7 +44,7 @@ func (s *site) withRecordedFile() {
 
 	s.says(s.byKubeconfig(haEject, 0, "cp5", "--yes", "--skip-snapshot"), s.path("cluster.yaml"))
 	s.checkServers(loadBalancer, all[:4]...)
-	s.checkNote(all[:4]...)
+	s.checkConfigMap(all[:4]...)
 	if file, err := os.ReadFile(s.path("cluster.yaml")); err != nil || string(file) != s.textOf(all[:4]...) {
 		s.t.Errorf("the cluster file must no longer list cp5: %v\n%s", err, file)
 	}
@@ -55,7 +55,7 @@ func (s *site) withRecordedFile() {
 	s.byKubeconfig(haJoin, 0, s.target("cp5"))
 	s.checkServers(loadBalancer, all...)
 	s.checkControlPlane(5)
-	s.checkNote(all...)
+	s.checkConfigMap(all...)
 	s.checkEntry("cp5")
 	s.says(s.byKubeconfig(haJoin, 0), "Nothing changed")
 	secrets, err := s.api().Client.CoreV1().Secrets(metav1.NamespaceSystem).List(s.t.Context(), metav1.ListOptions{})
@@ -72,27 +72,27 @@ func (s *site) withRecordedFile() {
 	}
 }
 
-func (s *site) writeNote(text string) {
+func (s *site) writeConfigMap(text string) {
 	s.t.Helper()
 	if err := s.api().WriteConfigMap(s.t.Context(), kube.ConfigMap{File: text}); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// checkNote checks that the ConfigMap kubectl-ha contains exactly these controllers, and the load balancer.
-func (s *site) checkNote(names ...string) {
+// checkConfigMap checks that the ConfigMap kubectl-ha contains exactly these controllers, and the load balancer.
+func (s *site) checkConfigMap(names ...string) {
 	s.t.Helper()
-	note, err := s.api().SavedFile(s.t.Context())
+	saved, err := s.api().SavedFile(s.t.Context())
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for _, h := range s.Hosts() {
 		wanted := slices.Contains(names, h.Name()) || h.Name() == loadBalancer
-		if noted := strings.Contains(note, "address: "+h.Address().String()+"\n"); noted != wanted {
-			s.t.Errorf("the ConfigMap contains %s: %v, want %v:\n%s", h.Name(), noted, wanted, note)
+		if listed := strings.Contains(saved, "address: "+h.Address().String()+"\n"); listed != wanted {
+			s.t.Errorf("the ConfigMap contains %s: %v, want %v:\n%s", h.Name(), listed, wanted, saved)
 		}
 	}
-	if strings.Contains(note, s.KeyPath()) {
-		s.t.Errorf("the ConfigMap contains a path of this machine:\n%s", note)
+	if strings.Contains(saved, s.KeyPath()) {
+		s.t.Errorf("the ConfigMap contains a path of this machine:\n%s", saved)
 	}
 }

@@ -97,10 +97,10 @@ func TestRestoreRehearsal(t *testing.T) {
 
 // TestRestoreSparesHosts restores a backup in place while a worker is out of service, and while a controller can't join.
 func TestRestoreSparesHosts(t *testing.T) {
-	const formerly, now = "worker-1", "worker-2" // out of service
+	const previously, now = "worker-1", "worker-2" // out of service
 	withPods := guide[1]
-	s := newSite(t, "guide", formerly, now)
-	members := append(controller(guide...), worker(formerly, now)...)
+	s := newSite(t, "guide", previously, now)
+	members := append(controller(guide...), worker(previously, now)...)
 	members[1] = controllerWorker(withPods)[0]
 	s.write(clusterFile{members: members})
 	s.mustInit()
@@ -110,11 +110,11 @@ func TestRestoreSparesHosts(t *testing.T) {
 k0s kubectl wait --for=condition=Ready --timeout=2m pod/own`, s.pauseImage(withPods), withPods))
 		state += " && pgrep -fx '/pause own'"
 	}
-	s.update(0, "--start-maintenance", formerly)
+	s.update(0, "--start-maintenance", previously)
 	s.update(0, "--start-maintenance", guide[2])
 	s.backup(0, "--output-file", "backup.tar.gz")
 	s.update(0, "--end-maintenance", guide[2])
-	s.update(0, "--end-maintenance", formerly)
+	s.update(0, "--end-maintenance", previously)
 	s.update(0, "--start-maintenance", now)
 	restore := []string{"--from-backup=backup.tar.gz", replaceLab}
 

@@ -135,7 +135,7 @@ func (r *run) executeEject(action plan.Action) error {
 	if !isRemoval {
 		return errOtherArea
 	}
-	l := r.removalOf(part.PartOf())
+	l := r.removalOf(part.Parent())
 	h := l.target
 	switch a := action.(type) {
 	case plan.AddReplacement:

@@ -48,10 +48,14 @@ func (r *run) updateGoal(args []string) plan.Goal {
 
 func (r *run) observeDrift(s *health.Snapshot) {
 	driftOf := func(h *host, differs bool) health.Drift {
-		return health.Drift{
-			Differs: differs || h.previous != nil, Interrupted: h.previous != nil, Running: h.running, Version: version,
-			Repairable: differs && h.role == controller,
+		d := health.Drift{Running: h.running, Version: version, Repairable: differs && h.role == controller}
+		if differs {
+			d.Changes = append(d.Changes, "k0s.yaml")
 		}
+		if h.previous != nil {
+			d.Changes = append(d.Changes, "finish an update")
+		}
+		return d
 	}
 	for i, h := range r.file.controllers {
 		c := &s.Controllers[i]
@@ -66,7 +70,7 @@ func (r *run) observeDrift(s *health.Snapshot) {
 	}
 	for i, h := range r.file.workers {
 		if s.Workers[i].SSH == nil {
-			s.Workers[i].Drift = driftOf(h, h.outdated)
+			s.Workers[i].Drift, s.Workers[i].Updating = driftOf(h, h.outdated), h.previous != nil
 		}
 	}
 }

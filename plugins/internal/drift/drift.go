@@ -112,34 +112,6 @@ func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
 	return d
 }
 
-// Since returns the hosts and objects with changes that an earlier comparison didn't find. It leaves out the hosts
-// whose update was interrupted before that comparison, because k0s may keep starting and ending there.
-func (d *Drift) Since(earlier *Drift) []string {
-	known, flapping := earlier.changesByName(), map[string]bool{}
-	for _, u := range earlier.Hosts() {
-		flapping[u.ID()] = u.Service.Interrupted
-	}
-	var names []string
-	for name, changes := range d.changesByName() {
-		if !flapping[name] && slices.ContainsFunc(changes, func(c Change) bool { return !slices.Contains(known[name], c) }) {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return names
-}
-
-func (d *Drift) changesByName() map[string][]Change {
-	all := map[string][]Change{"the ClusterConfig object": d.Dynamic.Changes}
-	for _, u := range d.Hosts() {
-		all[u.ID()] = u.Changes
-	}
-	for _, n := range d.Nodes {
-		all["the Node "+n.Name] = n.Changes
-	}
-	return all
-}
-
 // ForRepair returns a copy of a controller's update that keeps the version, because a new one needs a healthy control
 // plane. The flags replace those of k0sconfig.InstallFlags.
 func (u *Update) ForRepair(flags []string) *Update {

@@ -69,7 +69,7 @@ func (e *Executor) TargetHost(t plan.Target) *machine.Machine {
 // removalStep returns the code that carries out an action of a removal. It has no rollback once the member is removed
 // from etcd.
 func (e *Executor) removalStep(a plan.RemovalAction) step.Step {
-	l := e.removal(a.PartOf())
+	l := e.removal(a.Parent())
 	l.Last = l.Removal
 	s := l.step(a)
 	if undo := s.Undo; undo != nil {

@@ -47,7 +47,7 @@ func setKeepalive(cp *controlplane.Scope) step.Step {
 		},
 		Detail: func(context.Context) ([]string, error) {
 			return []string{"MutatingAdmissionPolicy kubectl-ha-konnectivity-keepalive: add --keepalive-time to " +
-				"konnectivity's agents"}, nil
+				"konnectivity's agents, which replaces their pods"}, nil
 		},
 		Run: withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 			policy, err := manifests.KonnectivityKeepalive()

@@ -44,7 +44,7 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
 		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
 		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)
-		s.Drift.Differs, s.Drift.WorkerConfig = len(d.Dynamic.Changes) > 0, hasWorkerConfig(d.Dynamic.Fields)
+		s.Drift.Changes, s.Drift.WorkerConfig = texts(d.Dynamic.Changes), hasWorkerConfig(d.Dynamic.Fields)
 		s.Drift.Immutable = machine.CauseOf(checkFields(d.Dynamic.Fields))
 	}
 	facts := factsOf(cp, d)
@@ -62,6 +62,9 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 	}
 	for i, w := range s.Workers {
 		s.Workers[i].Drift = facts[w.ID]
+		s.Workers[i].Updating = slices.ContainsFunc(d.Workers, func(u *drift.Update) bool {
+			return u.ID() == w.ID && u.Service.Interrupted
+		})
 	}
 	return d
 }
@@ -89,10 +92,10 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 	}
 	for _, u := range compared.Hosts() {
 		d := health.Drift{
-			Differs: len(u.Changes) > 0, Immutable: machine.CauseOf(u.At(checkImmutable(u))),
+			Changes: texts(u.Changes), Immutable: machine.CauseOf(u.At(checkImmutable(u))),
 			Running: len(u.Service.Args) > 0, Bundles: len(bundlesOf(u)) > 0,
 			Version: u.Service.Version, Upgrade: u.Upgrade, BadVersion: machine.CauseOf(u.At(checkVersion(u))),
-			Interrupted: u.Service.Interrupted, PreviousVersion: u.Service.PreviousVersion,
+			PreviousVersion: u.Service.PreviousVersion,
 		}
 		if u.Controller != nil {
 			repair := u.ForRepair(k0sconfig.KeptFlags(cp))
@@ -104,8 +107,16 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 	}
 	for _, n := range compared.Nodes {
 		d := all[n.Host.ID()]
-		d.NodeDiffers, d.Evicts = true, n.Evicts()
+		d.NodeChanges, d.Evicts = texts(n.Changes), n.Evicts()
 		all[n.Host.ID()] = d
+	}
+	return all
+}
+
+func texts(changes []drift.Change) []string {
+	var all []string
+	for _, c := range changes {
+		all = append(all, c.Where+": "+c.Text)
 	}
 	return all
 }

@@ -135,6 +135,10 @@ func (id Identity) compareAddress(c Controller) Verdict {
 	case a.Virtual != "" && c.Configured && c.VirtualAddress != a.Virtual:
 		return verdict(Unproven, "%s doesn't have the virtual address %s, so it may belong to another cluster: correct "+
 			"the cluster file", k0s.ConfigPath, a.Virtual)
+	case a.Host == "" && id.isOutsider(c):
+		return verdict(Elsewhere, "it has etcd data, but isn't a member, and uses the address %s, so it may belong to "+
+			"another cluster: remove it from the cluster file. If no cluster needs its data, reset it with `%s`",
+			c.ExternalAddress, c.Folders.ResetCommand())
 	case a.Host == "" || a.Internal: // with k0s's own load balancing, externalAddress can be a DNS name
 	case c.ExternalAddress == "" && c.Configured && id.onlyOneIsReachable():
 		return verdict(Elsewhere, "it doesn't use the load balancer %s, and no other controller is reachable, so it may "+
@@ -145,6 +149,16 @@ func (id Identity) compareAddress(c Controller) Verdict {
 			"host", k0s.ConfigPath, c.ExternalAddress, a.Host)
 	}
 	return Verdict{}
+}
+
+// isOutsider reports whether a controller with etcd data uses another address than a working control plane, whose etcd
+// doesn't list it. If the cluster file has no address, that's the only sign of a restored copy or its original.
+func (id Identity) isOutsider(c Controller) bool {
+	return c.EtcdData && c.ExternalAddress != "" && slices.ContainsFunc(id.controllers, func(other Controller) bool {
+		view := id.views[other.MemberID]
+		return view.HasQuorum() && !slices.ContainsFunc(view.Members, c.Runs) &&
+			!ipaddr.Same(other.ExternalAddress, c.ExternalAddress)
+	})
 }
 
 // onlyOneIsReachable reports whether the cluster file has several controllers, of which only one is reachable.

@@ -55,9 +55,14 @@ func TestWhoseController(t *testing.T) {
 		"no address, and no other host":   {func(s healthy) { external("")(s); s.powerOff(1, 2) }, Elsewhere},
 		"the only survivor":               {func(s healthy) { s.powerOff(1, 2) }, Ours},
 		"the cluster file has no address": {func(s healthy) { external(otherAddress)(s); s.Address = Address{} }, Ours},
-		"our virtual address":             {virtual(ourAddress), Ours},
-		"another virtual address":         {virtual(otherAddress), Unproven},
-		"no virtual address":              {virtual(""), Unproven},
+		"no address in the file, and no member": {func(s healthy) {
+			s.stop(0)
+			c := &s.Controllers[0]
+			s.Address, c.ExternalAddress, c.Address, c.Stored = Address{}, otherAddress, netip.MustParseAddr("10.10.9.2"), nil
+		}, Elsewhere},
+		"our virtual address":     {virtual(ourAddress), Ours},
+		"another virtual address": {virtual(otherAddress), Unproven},
+		"no virtual address":      {virtual(""), Unproven},
 	} {
 		s := identified(t)
 		c.change(s)

@@ -80,6 +80,9 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 		ResetControllers{on(stale)},
 		VerifyAPI{Joining: on(stale).Hosts},
 	)
+	for _, c := range r.abandoned {
+		stage.Incomplete = append(stage.Incomplete, abandonedError(c, s.Selection))
+	}
 	stage.Last = len(r.others) == 0
 	stage.addIf(stage.Last, DeleteCheckpoints{survivor})
 	stage.addIf(!stage.Last, WriteCheckpoint{On: survivor, Checkpoint: r.joiningCheckpoint()})
@@ -109,10 +112,11 @@ func checkLost(s *health.Snapshot) []error {
 
 // recovery is the role that each controller has in a recovery.
 type recovery struct {
-	survivor Candidate
-	others   []Candidate   // reachable ones, which join again
-	members  []etcd.Member // before the recovery
-	began    time.Time     // of the first run
+	survivor  Candidate
+	others    []Candidate   // reachable ones, which join again
+	abandoned []Candidate   // survivors of earlier recoveries, which stay unchanged
+	members   []etcd.Member // before the recovery
+	began     time.Time     // of the first run
 }
 
 // survivorHadOtherAddress is also true if an interrupted run has already given the survivor its new address.

@@ -175,6 +175,11 @@ func recoverCases() goalCases {
 		"healthy":         {3, 0, nil, []string{"nothing"}},
 		"one has failed":  {3, 0, func(d draft) { d.powerOff(3) }, []string{"nothing"}},
 		"another cluster": {3, 0, func(d draft) { d.cp(3).CA = "other" }, []string{"refuse: cp3: it belongs to a different"}},
+		"the survivor of an earlier recovery is back": {2, 0, func(d draft) {
+			d.halt(1, 1)
+			d.cp(1).Checkpoint.Isolated = true
+			d.form(2)
+		}, []string{"incomplete: ", "ha-eject cp1", "delete-checkpoints(cp2)", "!reset"}},
 		"one survivor": {3, 0, func(d draft) { d.powerOff(2, 3) }, []string{
 			"ignored(cp2 cp3)", string(SurvivorCanTakeOver), string(RolesMatch), "stop-all(cp1)", "route-to-survivor",
 			"copy-data(cp1)", "isolate-member(cp1)", "affects(cp2 cp3)", "start-first(cp1)", "await-api", "delete-objects",

@@ -191,6 +191,8 @@ func (d situation) choose(selection health.Selection, now time.Time) (recovery, 
 		stoppedByUs := c.progress().Unchanged && c.progress().Survivor == r.survivor.member()
 		if !r.survivor.formed() || c.Data == Missing || stoppedByUs {
 			r.others = append(r.others, c)
+		} else if c.isolated() {
+			r.abandoned = append(r.abandoned, c)
 		}
 	}
 	return r, nil
@@ -201,22 +203,27 @@ func (d situation) survivor(selection health.Selection) (int, error) {
 	if !d.state.HasQuorum() {
 		return bestCandidate(d.candidates, d.members())
 	}
-	i := slices.IndexFunc(d.candidates, Candidate.isAlone)
+	i := slices.IndexFunc(d.candidates, Candidate.formed)
+	if i < 0 {
+		return 0, abandonedError(d.candidates[slices.IndexFunc(d.candidates, Candidate.isolated)], selection)
+	}
 	alone := d.candidates[i]
 	rivals := names(d.candidates, func(c Candidate) bool {
 		return c.Data == Available && c.View.ReadErr == nil && c.ID != alone.ID
 	})
-	switch {
-	case !alone.formed():
-		return 0, fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers "+
-			"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: %s",
-			alone.Name, selection.Suggest("kubectl ha-eject "+alone.Name))
-	case len(rivals) > 0:
+	if len(rivals) > 0 {
 		return 0, fmt.Errorf("an interrupted recovery has made %s the only etcd member, but the previous members have "+
 			"a quorum of their own on %s: power off the hosts whose data you don't want, and try again", alone.Name,
 			health.List(rivals))
 	}
 	return i, nil
+}
+
+// abandonedError is for the survivor of an interrupted recovery, once other controllers have a quorum.
+func abandonedError(c Candidate, selection health.Selection) error {
+	return fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers "+
+		"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: %s",
+		c.Name, selection.Suggest("kubectl ha-eject "+c.Name))
 }
 
 // bestCandidate returns the index of the candidate with the most recent data. If there's a better way to get the quorum

@@ -176,6 +176,7 @@ func TestCanRemoveWhileOthersAreDown(t *testing.T) {
 		"first of two, of five":         {quintet(unreachable(4), unreachable(5)), 4, all[4:], nil},
 		"second of two, of five":        {quintet(unreachable(4), unreachable(5)), 5, all[3:4], nil},
 		"last one, of four":             {quintet(unreachable(5), only(1, 2, 3, 5), unreachable(5)), 5, nil, nil},
+		"partitioned one, one is down":  {quintet(readFails(4), unreachable(5)), 4, all[4:], nil},
 		"not allowed":                   {quintet(unreachable(4), unreachable(5)), 4, nil, []string{"e (5) is unreachable"}},
 		"allowed for another one":       {quintet(unreachable(4), unreachable(5)), 4, all[:1], []string{"e (5) is unreachable"}},
 		"healthy one, two are down":     {quintet(unreachable(4), unreachable(5)), 3, all[3:], []string{"d (4) is unreachable", "e (5) is unreachable", "etcd would lose its quorum (healthy voters: 2 of 4, needed: 3)"}},

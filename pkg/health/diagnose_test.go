@@ -260,6 +260,9 @@ func situations() []situation {
 			}
 			s.balancer().ClockOffset -= 1000 * day
 		}},
+		{"a worker of another cluster", OtherCluster, func(s healthy) {
+			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}, Server: s.Endpoint.URL, CA: "other"})
+		}},
 		{"another cluster", OtherCluster, func(s healthy) { s.failEtcd(0); s.Controllers[0].CA = "other" }},
 		{"a wrong privateAddress", AddressWrong, func(s healthy) { s.Controllers[1].Address = netip.MustParseAddr("192.0.2.1") }},
 		{"a new address", AddressChanged, func(s healthy) { s.failEtcd(1); s.move(1) }},

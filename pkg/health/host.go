@@ -44,6 +44,10 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 		return sshFailed(h).otherwise(d.deleteEntry()), true
 	case h.SSH != nil:
 		return sshFailed(h), true
+	case d.Identity().Exists() && d.Identity().Worker(w).Ownership == Foreign:
+		return finding(OtherCluster, Problem, h.Name, "the worker %s belongs to a different cluster", h.Name).
+			fix(byHand("Correct its address in %s.", d.Selection.file())).
+			otherwise(byHand("If that cluster no longer exists, reset the worker with `%s`.", h.Folders.ResetCommand())), true
 	case diskFailed(h):
 		return diskFinding(h, k0s.WorkerService), true
 	case h.Service == "":

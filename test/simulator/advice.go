@@ -325,6 +325,9 @@ func (s *scenario) repair(c *cluster, f fix, instruction string) {
 				s.reset(h)
 			}
 		}
+		for _, h := range filter(c.file.workers, func(h *host) bool { return slices.Contains(hosts, h) }) {
+			s.reset(h)
+		}
 	case health.EtcdSplit:
 		s.resetOutdated(c, filter(s.hosts, (*host).serves)...)
 	}

@@ -88,6 +88,13 @@ func controllerOutage(s *health.Snapshot) string {
 	return s.Endpoint.RestartEffect
 }
 
+// PeersRefusal says why k0s can't restart on a controller for its new unicast peers. One of the voters has to be absent.
+func PeersRefusal(name string, members []etcd.Member, isAbsent func(etcd.Member) bool) error {
+	absent := filter(members, func(m etcd.Member) bool { return !m.Learner && isAbsent(m) })[0].Argument()
+	return fmt.Errorf("refused to restart k0s on %s for its new unicast peers, because etcd could lose its quorum: "+
+		"bring %s back. If it's lost for good, remove it with `kubectl ha-eject %[2]s -f FILE`", name, absent)
+}
+
 // LeftOut returns the error with which a command ends if it has continued without a host.
 func LeftOut(reason error) error {
 	// The reason isn't wrapped, because it must not decide the exit code.

@@ -230,14 +230,16 @@ func (r *run) updatePeers() error {
 			return err
 		}
 		c := r.configFor(h)
-		mayRestart := etcd.CanSpareVoter(membersOf(&data{state: *s}), func(m etcd.Member) bool {
+		isAbsent := func(m etcd.Member) bool {
 			return !slices.ContainsFunc(r.controllers, func(other *host) bool { return m.HasAddress(other.address) })
-		})
+		}
+		members := membersOf(&data{state: *s})
+		mayRestart := etcd.CanSpareVoter(members, isAbsent)
 		switch {
 		case !mayRestart && !h.lacksPeer(c.peers):
 			err = r.change(h, "write k0s.yaml", func() { h.config = c })
-		case !mayRestart && etcd.Tolerates(etcd.Voters(membersOf(&data{state: *s}))) > 0:
-			err = errors.New("refused to restart k0s for the new unicast peers, because etcd could lose its quorum")
+		case !mayRestart && etcd.Tolerates(etcd.Voters(members)) > 0:
+			err = plan.PeersRefusal(h.name, members, isAbsent)
 		default:
 			err = r.restart(h, c)
 		}

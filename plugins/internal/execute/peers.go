@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -54,7 +55,8 @@ func restartWithNewPeers(ctx context.Context, cp *controlplane.Scope) error {
 	}
 	slices.SortStableFunc(hosts, func(a, b *controlplane.Controller) int { return order(a) - order(b) })
 	// A restart doesn't wait for the members that the run can't reach, so they may be down.
-	mayRestart := etcd.CanSpareVoter(members, func(m etcd.Member) bool { return cp.ControllerOf(m) == nil })
+	isAbsent := func(m etcd.Member) bool { return cp.ControllerOf(m) == nil }
+	mayRestart := etcd.CanSpareVoter(members, isAbsent)
 	for _, m := range hosts {
 		object, _ := k0sconfig.WithAddresses(cp, m.Config, m)
 		line := cp.Report.Host(m.Name())
@@ -67,8 +69,7 @@ func restartWithNewPeers(ctx context.Context, cp *controlplane.Scope) error {
 			continue
 		}
 		if !mayRestart && etcd.Tolerates(etcd.Voters(members)) > 0 {
-			return cli.Refuse("refused to restart k0s on %s for its new unicast peers, because etcd could lose its quorum: "+
-				"bring the unreachable controllers back, or remove them with `kubectl ha-eject NODE -f FILE`", m.Name())
+			return cli.Refuse("%w", plan.PeersRefusal(m.Name(), members, isAbsent))
 		}
 		// k0s's own load balancer can't be paused.
 		if err := rollout.Restart(cp, m, step.Step{}, m.ChangeConfig(object)).Run(ctx, cp.Report); err != nil {

@@ -95,6 +95,11 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		repair = s.Selection.Suggest("kubectl ha-status")
 	)
 	source, err := BackupSource(s)
+	// The survivor of a recovery is stopped, and the previous members have their quorum back.
+	diverged := filter(controllers, func(c controller) bool {
+		_, isMember := s.Etcd.Member(c.OwnID())
+		return isMember && c.HasOtherHistory(s.Etcd)
+	})
 	switch {
 	case g.SkipBackup:
 		a.Skipped = "disabled by --skip-backup"
@@ -103,6 +108,9 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 	case len(health.UnfinishedRestore(s)) > 0:
 		return a, fmt.Errorf("can't take a backup, because a restore hasn't finished: to finish it, run `%s`. If its "+
 			"backup is all you need, rerun with --skip-backup", s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP"))
+	case len(diverged) > 0:
+		return a, fmt.Errorf("can't take a complete backup, because %s has etcd data that the other members lack: see "+
+			"`%s`. To delete all data for good, rerun with --skip-backup", diverged[0].Name, repair)
 	case err == nil:
 		a.Path, a.From = g.Backups.Next, source
 	case !data && !unknown:

@@ -67,6 +67,10 @@ func TestResetChoosesTheBackup(t *testing.T) {
 	abandoned := stoppedOn(running, 2)
 	abandoned.Controllers[2].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 	stopping.Controllers[0].Service = "deactivating"
+	diverged := stoppedOn(running, 0)
+	alone := *diverged.Controllers[0].Stored
+	alone.Members = alone.Members[:1]
+	diverged.Controllers[0].Stored = &alone
 	for name, c := range map[string]struct {
 		state   *health.Snapshot
 		backups Backups
@@ -87,6 +91,7 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		"the data is unreachable": {state: withoutSSH(empty, 2), want: refused},
 		"an unfinished restore":   {state: restored, want: refused},
 		"an abandoned restore":    {state: abandoned, want: "next"},
+		"a survivor is stopped":   {state: diverged, want: refused},
 		"stopped, skipped":        {state: stopped, skip: true},
 		"running, skipped":        {state: running, skip: true},
 	} {

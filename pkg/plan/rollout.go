@@ -81,7 +81,9 @@ func batchSize(workers int) int { return max(1, workers/10) }
 // controllerOutage says what clients notice while one controller is down. It's empty if they just use the others. It
 // counts hosts instead of members, so that it says the same before and after a repair of etcd.
 func controllerOutage(s *health.Snapshot) string {
-	voters := filter(s.Controllers, func(c controller) bool { return c.EtcdData || c.SSH != nil })
+	voters := filter(s.Controllers, func(c controller) bool {
+		return c.EtcdData && !c.HasOtherHistory(s.Etcd) || c.SSH != nil
+	})
 	if etcd.Tolerates(len(voters)) == 0 {
 		return "With fewer than three controllers, the API is down until the controller is back."
 	}

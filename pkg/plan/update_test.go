@@ -329,3 +329,12 @@ func TestLosses(t *testing.T) {
 		}
 	}
 }
+
+func TestRemovedMemberDoesNotHideAnOutage(t *testing.T) {
+	d := draft{goalCase{2, 1, nil, nil}.state()}
+	c := d.cp(3)
+	c.CA, c.EtcdData, c.Stored = draftCA, true, &etcd.View{Status: etcd.Status{ID: 0xd3}}
+	if got := controllerOutage(d.Snapshot); !strings.Contains(got, "API is down") {
+		t.Errorf("got %q", got)
+	}
+}

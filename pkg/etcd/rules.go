@@ -15,8 +15,8 @@ var ErrUnsafe = errors.New("etcd refused")
 
 // CanRemove returns an error if it isn't safe to remove a member. All other members must be healthy.
 //
-// If the member is unreachable or cut off from the quorum, its removal is a repair, because the quorum doesn't grow. So
-// the members in mayBeDown can be unreachable, as long as the healthy members are a quorum of the remaining ones.
+// Removing a member that's unreachable or has no quorum is a repair, because the quorum doesn't grow. So the members in
+// mayBeDown can be unreachable, as long as the healthy members are a quorum of the remaining ones.
 func CanRemove(s State, id uint64, mayBeDown ...Member) error {
 	target, found := s.Member(id)
 	if !found {

@@ -36,7 +36,7 @@ func (d *diagnosis) checkHosts() {
 
 // workerCause returns why a worker doesn't work, or can't be checked.
 func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
-	switch h := w.Host; {
+	switch h, id := w.Host, d.Identity(); {
 	case h.SSH != nil && d.nodeIsDown(h.Node):
 		f := finding(HostDown, Problem, h.Name, "there's no response from the worker %s", h.Name).detail(h.SSH.Text)
 		return f.fix(powerOn()).otherwise(d.command("If it's lost for good", "ha-eject", h.Node)), true
@@ -44,7 +44,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 		return sshFailed(h).otherwise(d.deleteEntry()), true
 	case h.SSH != nil:
 		return sshFailed(h), true
-	case d.Identity().Exists() && d.Identity().Worker(w).Ownership == Foreign:
+	case id.Exists() && id.Worker(w).Ownership == Foreign:
 		return finding(OtherCluster, Problem, h.Name, "the worker %s belongs to a different cluster", h.Name).
 			fix(byHand("Correct its address in %s.", d.Selection.file())).
 			otherwise(byHand("If that cluster no longer exists, reset the worker with `%s`.", h.Folders.ResetCommand())), true
@@ -61,7 +61,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
 		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
 			fix(d.command("To change that", "ha-init")), true
-	case w.Joined() && d.Identity().HasCA(w.CA) && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
+	case w.Joined() && id.HasCA(w.CA) && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
 		return finding(NodeNotReady, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
 			detail("A kubelet only registers when it starts, and a restore deletes Nodes that are newer than the backup.").
 			fix(h.serviceAction("To register it again", "restart", k0s.WorkerService)), true

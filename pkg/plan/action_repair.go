@@ -190,7 +190,8 @@ func (a RestartFailed) Describe() Description {
 func (a RestartFailed) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		d := &c.Drift
-		if d.Repairable, d.WorkerConfig = false, false; !upgrades(*d) && d.Dynamic == d.RepairDynamic {
+		d.Repairable, d.WorkerConfig = false, false
+		if !upgrades(*d) && d.Dynamic == d.RepairDynamic {
 			d.Changes = nil
 		}
 		c.Config = nil

@@ -41,9 +41,8 @@ func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
 // that runs as root, even on hosts that only an earlier stage makes new.
 func (e *Executor) laterStep(action plan.Action) step.Step {
 	switch action.(type) {
-	case plan.PrepareHosts, plan.RunHooks:
-		return e.step(action)
-	case plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found them
+	case plan.PrepareHosts, plan.RunHooks,
+		plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found the files and the version
 		return e.step(action)
 	}
 	return step.Step{}

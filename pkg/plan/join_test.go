@@ -61,6 +61,10 @@ func joinCases() goalCases {
 		"a recovery has isolated a controller": {3, 0, func(d draft) { d.halt(3, 3); d.cp(3).Checkpoint.Isolated = true },
 			[]string{"refuse", "ha-recover"}},
 
+		"its previous member was out of service": {1, 1, func(d draft) {
+			d.Objects.EtcdMembers = []kube.EtcdMember{{Name: "cp2", DrainedBy: health.MaintenanceMark}}
+		}, []string{"unmark", "join(cp2)"}},
+
 		"only SSH fails":  {2, 1, func(d draft) { d.loseSSH(2) }, []string{"warn: cp2: no route", "tolerated(cp2)", "join(cp3)"}},
 		"a member is off": {3, 1, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},
 		"its API server isn't ready": {2, 1, func(d draft) { d.loseSSH(2); d.cp(2).Doubt = &health.Cause{Text: "/readyz"} },

@@ -209,8 +209,10 @@ func adviceCases() []adviceCase {
 	}
 }
 
-func TestOnlyAFailedMemberWithDisabledServersStaysDrained(t *testing.T) {
-	for _, c := range []struct{ down, disabled bool }{{true, true}, {true, false}, {false, true}} {
+func TestOnlyAFailedMemberWithoutEnabledServersStaysDrained(t *testing.T) {
+	for _, c := range []struct{ down, disabled, removed bool }{
+		{down: true}, {down: true, disabled: true}, {down: true, removed: true}, {disabled: true}, {removed: true},
+	} {
 		s := healthy{load(t, "testdata/healthy.json")}
 		member := s.member(2)
 		if c.down {
@@ -219,7 +221,11 @@ func TestOnlyAFailedMemberWithDisabledServersStaysDrained(t *testing.T) {
 		if c.disabled {
 			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
 		}
-		if got := s.StaysDrained(member); got != (c.down && c.disabled) {
+		if c.removed {
+			b := s.balancer()
+			b.Servers = slices.DeleteFunc(b.Servers, func(s haproxy.ServerState) bool { return member.HasAddress(s.Address) })
+		}
+		if got := s.StaysDrained(member); got != (c.down && (c.disabled || c.removed)) {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

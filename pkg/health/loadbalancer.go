@@ -135,15 +135,15 @@ func (d *diagnosis) expectedServers() []haproxy.BackendServer {
 // StaysDrained reports whether a command that leaves a member alone must not enable its servers. Either it's out of
 // service, or HAProxy would wait in vain for its health checks.
 func (s *Snapshot) StaysDrained(member etcd.Member) bool {
-	disablesIt := func(b LoadBalancer) bool {
-		return slices.ContainsFunc(b.Servers, func(server haproxy.ServerState) bool {
-			return member.HasAddress(server.Address) && server.Admin != haproxy.Ready
-		})
+	leavesItOut := func(b LoadBalancer) bool {
+		own := slices.DeleteFunc(slices.Clone(b.Servers), func(s haproxy.ServerState) bool { return !member.HasAddress(s.Address) })
+		return len(own) == 0 && len(b.EnabledAddresses()) > 0 ||
+			slices.ContainsFunc(own, func(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready })
 	}
 	c, _ := s.ControllerOf(member)
 	isDown := !c.Serving() && !s.Etcd.Healthy(member)
 	return OutOfService((&diagnosis{Snapshot: s}).object(member.Name).DrainedBy) ||
-		isDown && s.Etcd.HasQuorum() && s.Endpoint != nil && slices.ContainsFunc(s.Endpoint.Balancers, disablesIt)
+		isDown && s.Etcd.HasQuorum() && s.Endpoint != nil && slices.ContainsFunc(s.Endpoint.Balancers, leavesItOut)
 }
 
 // LoadBalancers returns the health of all HAProxy hosts. They should have a server for each controller, and no others.

@@ -31,7 +31,7 @@ type Backup struct {
 // next has three stages: one controller gets the data, then it serves the data, and then the rest is the same as for
 // Init. The checkpoint in the restored data says which stage comes next.
 func (g Restore) next(s *health.Snapshot) Stage {
-	if problems := append(sshProblems(unreachable(s)), balancerProblems(s)...); len(problems) > 0 {
+	if problems := append(checkAllRespond(s), balancerProblems(s)...); len(problems) > 0 {
 		return refuse(problems...)
 	}
 	if foreign := foreignHosts(s, s.Identity().OfBackup(g.Backup.CA)); len(foreign) > 0 {
@@ -47,6 +47,19 @@ func (g Restore) next(s *health.Snapshot) Stage {
 	default:
 		return g.setUpOthers(s, seed)
 	}
+}
+
+// checkAllRespond returns an error for each unreachable controller, because a restore replaces the data on all of them.
+func checkAllRespond(s *health.Snapshot) []error {
+	var problems []error
+	for _, c := range unreachable(s) {
+		err := c.SSH.Err()
+		if isLost(c) {
+			err = fmt.Errorf("%w: power it on. If it's lost for good, delete its entry from the cluster file", err)
+		}
+		problems = append(problems, err)
+	}
+	return problems
 }
 
 // replaceData gives the seed the backup's data. Everything that takes long or may fail comes before k0s stops. No

@@ -59,7 +59,7 @@ func restoreCases() goalCases {
 		"a worker of another cluster": {1, 0, func(d draft) { d.Workers[0].CA = "other" }, []string{"refuse", "w1", "staging"}},
 		"data without a CA":           {1, 1, func(d draft) { d.cp(2).EtcdData = true }, []string{"refuse: cp2"}},
 		"k0s runs without a CA":       {0, 2, func(d draft) { d.cp(2).Service = "active" }, []string{"refuse: cp2"}},
-		"an unreachable controller":   {3, 0, func(d draft) { d.powerOff(3) }, []string{"refuse: cp3: no route"}},
+		"an unreachable controller":   {3, 0, func(d draft) { d.powerOff(3) }, []string{"refuse: cp3: no route", "delete its entry"}},
 		"an unreachable load balancer": {3, 0, func(d draft) { d.Endpoint.Balancers[0].SSH = noRoute("lb1") },
 			[]string{"refuse: lb1: no route"}},
 

@@ -147,7 +147,9 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		}
 	}
 	if strings.Contains(firstLine(err.Error()), "restore a backup with --from-backup") && len(c.backups) > 0 {
-		_ = s.command(c, restoreCommand(c.backups[len(c.backups)-1]), calm) // the next diagnosis shows whether it has helped
+		if err := s.command(c, restoreCommand(c.backups[len(c.backups)-1]), calm); err != nil {
+			s.deleteLost(c, err)
+		}
 	}
 	for line := range strings.Lines(err.Error()) {
 		quoted := quotedCommand.FindStringSubmatch(line)
@@ -166,6 +168,17 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 			_ = s.tryCommand(c, command, calm) // the next diagnosis shows whether it has helped
 		}
 		break
+	}
+}
+
+// deleteLost deletes the entries of the lost controllers, if an error says so.
+func (s *scenario) deleteLost(c *cluster, err error) {
+	for line := range strings.Lines(err.Error()) {
+		for _, h := range c.file.controllers {
+			if h.lost && strings.Contains(line, noResponse(h)) && strings.Contains(line, "delete its entry") {
+				s.removeFromFile(c, h)
+			}
+		}
 	}
 }
 

@@ -85,13 +85,13 @@ func (o On) describe(id, title string, consequences ...Consequence) Description 
 	return Description{ID: id, Title: title, Hosts: o.Hosts, Consequences: consequences}
 }
 
-// noEffect is part of actions that change nothing that the state has.
+// noEffect is embedded in actions whose changes don't show in a health.Snapshot.
 type noEffect struct{}
 
 func (noEffect) effect(prediction) {}
 
-// Check is a condition of a stage that only the hosts or this machine can tell. Checks change nothing, and run before
-// the user is asked. Their problems are reported together with those of the stage.
+// Check is a precondition of a stage that the observed state can't answer: it needs the hosts or this machine. Checks
+// change nothing, and run before the confirmation prompt. Their problems are reported together with Stage.Problems.
 type Check string
 
 // Checks of stages that add hosts.

@@ -11,7 +11,8 @@ import (
 
 // This file has the actions that remove a controller or worker, in the order in which they run.
 
-// Removal is a part of each of these actions. It adds to the goal what the stage has found.
+// Removal is embedded in each action in this file. It has the goal's target and options, and what the planner has found
+// out about the target.
 type Removal struct {
 	Target
 	EjectOptions
@@ -297,8 +298,8 @@ type RemoveFromConfigMap struct {
 // Describe implements Action.
 func (RemoveFromConfigMap) Describe() Description { return ConfigMap.Describe() }
 
-// RecordRemoval saves the argument in the ConfigMap kubectl-ha. Once nothing else is left of the host, that tells a rerun
-// from a misspelled name.
+// RecordRemoval saves Target.Argument in the ConfigMap kubectl-ha. Once nothing else is left of the host, this record
+// lets ha-eject distinguish a rerun from a misspelled name.
 type RecordRemoval struct {
 	Removal
 	noEffect

@@ -14,8 +14,8 @@ import (
 // Checkpoints has what each controller records when k0s stops there, by the controller's ID.
 type Checkpoints map[string]k0s.Checkpoint
 
-// StopControllers stops k0s, but not the pods, and writes a checkpoint. It disables k0s, which would otherwise start at
-// the next boot: with old data, or with none, so that it would create an empty cluster.
+// StopControllers stops k0s, but not the pods, and writes a checkpoint. It also disables k0s. Otherwise, k0s would
+// start at the next boot, and either serve old data or, without data, create an empty cluster.
 type StopControllers struct {
 	On
 	Checkpoints Checkpoints
@@ -183,8 +183,8 @@ func (p prediction) reset(c *controller) {
 // VerifyAPI waits until clients reach the API.
 type VerifyAPI struct {
 	noEffect
-	// Joining may still have the virtual address, although k0s was stopped there. The API works at that address again
-	// once they have joined.
+	// Joining are the controllers that join next. One of them may still have the virtual address, although its k0s is
+	// stopped. The API then only works at that address after the join.
 	Joining []Host
 }
 
@@ -333,8 +333,8 @@ func (EndOperations) effect(p prediction) {
 	p.changeObjects(func(o *health.Objects) { o.Upgrade, o.Held, o.Interrupted = nil, nil, "" })
 }
 
-// ForgetBalancers deletes the syncer and the ConfigMap, which lead to the backup's load balancers. Those may serve the
-// original cluster, and the backup's syncer would point them at this one.
+// ForgetBalancers deletes the restored syncer and empties the ConfigMap kubectl-ha, because both refer to the backup's
+// load balancers. These may still serve the original cluster, and the syncer would point them at the restored cluster.
 type ForgetBalancers struct{ noEffect }
 
 // Describe implements Action.
@@ -342,8 +342,8 @@ func (ForgetBalancers) Describe() Description {
 	return Description{ID: "forget-load-balancers", Title: "Forget the previous load balancers"}
 }
 
-// ReplaceMarks removes the marks and cordons that our commands had set when the backup was taken. Those are objects in
-// the cluster, but they describe the hosts.
+// ReplaceMarks removes the marks and cordons that our commands had set when the backup was taken. The restore brings
+// these marks back, but they describe the hosts as they were at that time.
 type ReplaceMarks struct {
 	// OutOfService are the workers whose Nodes get a mark.
 	OutOfService []Host

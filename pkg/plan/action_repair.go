@@ -10,8 +10,8 @@ import (
 // This file has the actions of the repairs before an update.
 
 // RenewCertificates restarts controllers whose certificates have expired. A renewed etcd member can't connect to
-// expired ones, so it may only get a quorum after the next restart. Until then, the others keep their quorum over old
-// connections.
+// members with expired certificates, so it may have no quorum until the next controller has restarted. Meanwhile, the
+// members with expired certificates keep their quorum over existing connections.
 type RenewCertificates struct{ Restart }
 
 // Describe implements Action.
@@ -177,8 +177,8 @@ func (DisarmAlarm) effect(p prediction) {
 type RestartFailed struct {
 	Restart
 	Losses
-	// Down have a failed etcd or API server. A controller that recovers by itself has clients again, so the repair
-	// leaves it to the update.
+	// Down are the hosts whose etcd or API server has failed. If one recovers by itself, it serves clients again. The
+	// repair then skips that controller, and the update stage changes its settings.
 	Down []Host
 }
 

@@ -93,8 +93,9 @@ func (e *ejection) leave() {
 	e.add(CloseConnections{Removal: r})
 }
 
-// cleanUp deletes what's left of a controller that has left etcd. The objects go last, when nothing runs on the host,
-// so that pods never run twice. And after an interruption, only the objects still have the name of a dead host.
+// cleanUp deletes what's left of a controller that has left etcd. Its Kubernetes objects are deleted last, for two
+// reasons. Nothing runs on the host by then, so pods never run twice. And after an interruption, the next run needs
+// these objects to find a dead host by its name.
 func (e *ejection) cleanUp() {
 	r := e.r
 	wipes := r.Reachable() && !r.KeepData
@@ -110,9 +111,9 @@ func (e *ejection) cleanUp() {
 	e.Last = true
 }
 
-// hasForgottenData reports whether the host has etcd data of another member than the one that this command removes, or
-// that an interrupted run has marked, or data that lists none of the remaining members. After a recovery or restore, such
-// data can have changes that the cluster lacks.
+// hasForgottenData reports whether the host has etcd data that may not belong to the member being removed. That member
+// is the one in etcd's list, or else the one that an interrupted run has marked. Data that lists none of the remaining
+// members also counts. After a recovery or restore, such data can have changes that the cluster lacks.
 func (e *ejection) hasForgottenData() bool {
 	id := e.r.Member.ID
 	object, _ := e.r.EtcdMemberIn(e.state.Objects.EtcdMembers)
@@ -149,8 +150,8 @@ func (g Eject) replace(s *health.Snapshot) Stage {
 	return first
 }
 
-// leaveFirst takes a controller out of etcd that can't serve while its replacement joins. That includes one that isn't
-// in the cluster file, because a join has to work on all members.
+// leaveFirst removes the target from etcd before the replacement joins, unless the target is a healthy voter in the
+// cluster file. A target that isn't in the file can't stay, because a join has to work on every member's host.
 func (g Eject) leaveFirst(s *health.Snapshot) Stage {
 	member, isMember := s.Etcd.Member(g.Target.Member.ID)
 	if isMember && !member.Learner && s.Etcd.Healthy(member) && g.Target.Listed {
@@ -180,8 +181,8 @@ func (g Eject) joinReplacement(s *health.Snapshot) Stage {
 	return growth.Stage
 }
 
-// finishReplacement does the rest of the join, and the rest of the removal. The state doesn't show whether the rest of
-// the join is done, so it can't be a stage of its own.
+// finishReplacement does the rest of the join, and the rest of the removal. They share one stage, because the state
+// doesn't show whether the rest of the join is done.
 func (g Eject) finishReplacement(s *health.Snapshot) Stage {
 	e, problems := g.examine(s)
 	if len(problems) > 0 {
@@ -275,7 +276,7 @@ func (stage *Stage) nodeDeletion(s *health.Snapshot, r Removal) NodeDeletion {
 	return NodeDeletion{HasNode: hasNode, Undrained: hasNode && !node.Cordoned}
 }
 
-// needsMark reports whether the controller has an EtcdMember that only our commands have marked, if any has.
+// needsMark reports whether the controller has an EtcdMember that's either unmarked, or marked by one of our commands.
 func (t Target) needsMark(s *health.Snapshot) bool {
 	object, found := t.EtcdMemberIn(s.Objects.EtcdMembers)
 	mark := cmp.Or(object.DrainedBy, health.EjectMark)

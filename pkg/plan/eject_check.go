@@ -25,7 +25,7 @@ const (
 var errNoSurvivor = errors.New("none of the remaining controllers is healthy: bring one back first")
 
 // EjectObstacles returns the reasons why no host can be removed. Call it before FindTarget: until a restore has
-// finished, the objects of a copy lead to the hosts of its original.
+// finished, the objects in the restored cluster still refer to the original cluster's hosts.
 func EjectObstacles(s *health.Snapshot) []error {
 	switch findings := health.Obstacles(s, "ha-eject"); {
 	case len(findings) > 0:
@@ -151,8 +151,8 @@ func (e *ejection) chooseRemaining() {
 		inMaintenance.Errors())...)
 }
 
-// checkPreviousMembers refuses to remove the survivor of a recovery while enough of the previous members run for a
-// quorum of their own. They only stop because the survivor tells them that they were removed.
+// checkPreviousMembers refuses to remove the survivor of a recovery while enough members from before the recovery run
+// to form their own quorum. Those members only shut down because the survivor tells them that they were removed.
 func (e *ejection) checkPreviousMembers() {
 	s := e.state
 	previous := filter(reachable(s), func(c controller) bool {
@@ -166,8 +166,7 @@ func (e *ejection) checkPreviousMembers() {
 	}
 }
 
-// checkWorkloads refuses if k0s's next leader could delete workloads. That never prevents removing a controller that
-// doesn't work.
+// checkWorkloads refuses if k0s's next leader could delete workloads. If the target is already broken, it only warns.
 func (e *ejection) checkWorkloads() {
 	if e.targetWorks() {
 		e.refuse(health.Removal(e.state).Errors()...)

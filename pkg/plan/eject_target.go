@@ -28,7 +28,7 @@ type Target struct {
 	Names       []string     // in lower case
 	Addresses   []netip.Addr // that the load balancer may have; messages show the first one
 	Member      etcd.Member  // its ID is 0 if etcd doesn't have the member
-	Identified  bool         // it's known which member it runs, or has run
+	Identified  bool         // the ID of the host's present or previous etcd member is known
 	EtcdMember  string       // name of that object; empty if there's none
 	ControlNode string       // name of that object, which needn't exist
 	Doubt       string       // why a host that isn't in the cluster file can't be used
@@ -176,7 +176,8 @@ func (t Target) NodeIn(nodes []kube.Node) (kube.Node, bool) {
 	return kube.Node{}, false
 }
 
-// owns reports whether a Node is the target's. One with a controller's name but without the label is a worker's.
+// owns reports whether a Node is the target's. A Node with a controller's name, but without the control plane label,
+// belongs to a worker.
 func (t Target) owns(n kube.Node) bool { return n.Name == t.Node && (t.Worker || n.ControlPlane) }
 
 // EtcdMemberIn returns the controller's EtcdMember.

@@ -105,7 +105,7 @@ func (OnlineDefrag) next(s *health.Snapshot) Stage {
 
 // etcdStage returns a stage without the Lease, which a full etcd couldn't store. unsafe is why it must not run, or nil.
 func etcdStage(s *health.Snapshot, unsafe error, checks ...Check) Stage {
-	if len(s.Etcd.Members) == 0 { // that doesn't show that a member or an alarm is gone
+	if len(s.Etcd.Members) == 0 { // an empty list doesn't prove that a member or an alarm is gone
 		return refuse(errors.New("no etcd member responds: start k0s on the controllers first"))
 	}
 	stage := Stage{Last: true, Scope: Scope{WithoutAPI: true}, Checks: checks}

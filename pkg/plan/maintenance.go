@@ -37,7 +37,7 @@ type EndMaintenance struct {
 	Host string // a name or address
 }
 
-// next has two stages if the API needs the host. The first one then starts k0s.
+// next has two stages if the API is down and the host is a controller. The first stage then starts k0s on the host.
 func (g EndMaintenance) next(s *health.Snapshot) Stage {
 	servers := ServersOf(s, true)
 	stage, _ := memberStage(s)

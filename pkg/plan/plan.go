@@ -46,7 +46,7 @@ type Scope struct {
 	Ignored []Host
 	// Leaving is the controller that the stage removes. Actions for all controllers leave it out.
 	Leaving []Host
-	// Tolerated were down before the stage, which doesn't depend on them.
+	// Tolerated are hosts that were already down before the stage. The stage doesn't depend on them.
 	Tolerated []Host
 	// Members are etcd's members, or nil if they aren't known yet.
 	Members []etcd.Member
@@ -57,8 +57,9 @@ type Scope struct {
 // maxStages limits a prediction. No goal needs that many stages.
 const maxStages = 20
 
-// Make returns the plan that leads from the state to the goal. It doesn't change the state. The plan is empty if the
-// goal is reached, or has one stage with only checks. If the first stage has problems, the plan ends there.
+// Make returns the plan that leads from the state to the goal. It doesn't change the state. If the goal is already
+// reached, the plan is either empty, or has one stage with only checks. If the first stage has problems, the plan ends
+// there.
 func Make(state *health.Snapshot, goal Goal) Plan {
 	if problems := state.Identity().CheckOneCluster(); len(problems) > 0 {
 		return Plan{refuse(problems...)}
@@ -123,7 +124,7 @@ func (p Plan) Consequences() []Consequence {
 	return all
 }
 
-// Unseen returns the consequences that a plan which the user has seen didn't have.
+// Unseen returns the consequences of p that aren't in seen, the plan that the user has confirmed.
 func (p Plan) Unseen(seen Plan) []Consequence {
 	known := seen.Consequences()
 	var unseen []Consequence
@@ -193,7 +194,7 @@ func (stage *Stage) refuse(problems ...error) {
 
 func (stage *Stage) warn(text string) { stage.Warnings = append(stage.Warnings, text) }
 
-// warnOfWorkloads is for stages that differences between the controllers' manifests and charts must not prevent.
+// warnOfWorkloads warns if the controllers have different manifests or charts. It's for stages that have to run anyway.
 func (stage *Stage) warnOfWorkloads(s *health.Snapshot) {
 	for _, f := range health.Removal(s) {
 		stage.warn(f.Error())

@@ -67,7 +67,7 @@ func (g Reboot) next(s *health.Snapshot) Stage {
 	}
 	stage.Checks = append(stage.Checks, HostsCanLeave, SettingsMatch)
 	stage.add(VerifyCluster{})
-	// If a run for all hosts leaves some out, the next one only reboots those.
+	// If a reboot of all hosts skips some, the progress stays, so that the next run only reboots the skipped hosts.
 	stage.addIf(len(stage.Incomplete) == 0 || len(g.Hosts) > 0, FinishReboot{})
 	return stage
 }
@@ -184,7 +184,7 @@ func (g Reboot) continues(s *health.Snapshot) bool {
 // Booting returns the servers that an interrupted run has told to reboot, and that aren't back yet. The command waits
 // for them before it plans, except for overdue workers.
 func (g Reboot) Booting(s *health.Snapshot) Servers {
-	if s.Objects.Held != nil { // that run wasn't interrupted
+	if s.Objects.Held != nil { // another command holds the Lease, so it's still running
 		return nil
 	}
 	progress, overdue := g.Progress(s), s.Taken.Sub(s.Objects.Maintenance.Reboot.Updated) > g.BootTimeout

@@ -38,8 +38,8 @@ func (g Recover) next(s *health.Snapshot) Stage {
 	return Stage{}
 }
 
-// takeOver makes the survivor the only member. The other controllers stop first, because together with unreachable
-// ones, they could get a quorum of their own. For the same reason, HAProxy sends them no requests.
+// takeOver makes the survivor the only member. The other reachable controllers stop first, because they could form a
+// second quorum with the unreachable controllers. For the same reason, HAProxy only sends requests to the survivor.
 func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	r, err := d.choose(s.Selection, g.Began)
 	if err != nil {

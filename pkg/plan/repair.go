@@ -189,7 +189,7 @@ func checkQuota(s etcd.State, quota int64) error {
 // controllers that already have these settings.
 func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
 	if slices.ContainsFunc(s.Controllers, func(c controller) bool { return c.Unfinished() != nil }) {
-		return // that command may be the cause of the failures, and the settings in the file may be its problem
+		return // the unfinished command, or the file's settings that it used, may have caused the failures
 	}
 	failed := withFinding(s, health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing)
 	due := byUrgency(s, filter(reachable(s), func(c controller) bool {

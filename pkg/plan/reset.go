@@ -90,7 +90,7 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		working = s.Etcd.HasQuorum() &&
 			!slices.ContainsFunc(controllers, func(c controller) bool { return c.Service == "deactivating" })
 		earlier = g.Backups.Earlier
-		// Later, the cluster may have been used again, or restored from that backup.
+		// An older backup doesn't count: since then, the cluster may have been used again, or restored from it.
 		recent = g.Began.Sub(earlier.Taken).Abs() < resumeWithin
 		repair = s.Selection.Suggest("kubectl ha-status")
 	)

@@ -16,8 +16,8 @@ const (
 	HostsCanLeave          Check = "the hosts' pods can be evicted, and their services would start again"
 )
 
-// memberStage returns the beginning of a stage that needs etcd's quorum and the API, and the reachable voters. The
-// stage leaves the other reachable controllers alone, and also the workers that are out of service.
+// memberStage returns a stage without actions that needs etcd's quorum and the API. It also returns the reachable
+// voters. The stage ignores the other reachable controllers, and the workers that are out of service.
 func memberStage(s *health.Snapshot) (stage Stage, voters []controller) {
 	controllers := reachable(s)
 	if len(controllers) == 0 {
@@ -78,8 +78,9 @@ func isUnfinished(c controller, command string) bool {
 // batchSize returns how many of the workers may be interrupted at the same time.
 func batchSize(workers int) int { return max(1, workers/10) }
 
-// controllerOutage says what clients notice while one controller is down. It's empty if they just use the others. It
-// counts hosts instead of members, so that it says the same before and after a repair of etcd.
+// controllerOutage says what clients notice while one controller is down. The text is empty if clients just use the
+// other controllers. The function counts hosts instead of members, so that the text is the same before and after a
+// repair of etcd.
 func controllerOutage(s *health.Snapshot) string {
 	voters := filter(s.Controllers, func(c controller) bool {
 		return c.EtcdData && !c.HasOtherHistory(s.Etcd) || c.SSH != nil

@@ -37,7 +37,7 @@ func (Unschedule) next(s *health.Snapshot) Stage {
 	return stage
 }
 
-// scheduleStage returns a stage that needs all controllers in the cluster file, and those that are reachable.
+// scheduleStage returns a stage that needs all controllers in the cluster file. It also returns the reachable ones.
 func scheduleStage(s *health.Snapshot) (Stage, []controller) {
 	stage, controllers := Stage{Last: true, Checks: []Check{RolesMatch}}, inspected(s)
 	stage.refuse(sshProblems(uninspected(s))...)

@@ -142,8 +142,8 @@ func runsAny(controllers []controller, member etcd.Member) bool {
 	return slices.ContainsFunc(controllers, func(c controller) bool { return c.Runs(member) })
 }
 
-// chooseSeed returns the controller that others join. It prefers running members to stopped ones, and those to other
-// hosts. Among equals, it returns the first in the file. The list must not be empty.
+// chooseSeed returns the controller that others join. It prefers running members, then stopped members, then other
+// hosts. Among equals, it returns the first in the list, which must not be empty.
 func chooseSeed(s *health.Snapshot, controllers []controller) controller {
 	for _, prefers := range []func(controller) bool{
 		func(c controller) bool { return c.HasJoined() && c.Serving() && c.Running },

@@ -98,8 +98,9 @@ func (c Candidate) chosenBefore() bool {
 	return c.progress().Member != 0 && c.progress().Member == c.progress().Survivor
 }
 
-// replacesSurvivor reports whether the user has started k0s again, although an interrupted recovery had chosen another
-// survivor. Without a quorum, the data stays the same. The candidate counts again, because the survivor may be lost.
+// replacesSurvivor reports whether the user has started k0s on this candidate again, after an interrupted recovery had
+// chosen another survivor. The candidate has no quorum, so its data hasn't changed. It's eligible again, because the
+// chosen survivor may be lost.
 func (c Candidate) replacesSurvivor() bool {
 	return !c.chosenBefore() && c.Starts() && onlyHasFiles(c.Controller)
 }
@@ -112,7 +113,7 @@ func (c Candidate) eligible() bool {
 // isolated reports whether an interrupted recovery has made the candidate the only member, and hasn't started it yet.
 func (c Candidate) isolated() bool { return c.Data == Halted && c.progress().Isolated }
 
-// formed reports whether the candidate runs as the only member, because of a recovery that was interrupted after that.
+// formed reports whether an interrupted recovery has made the candidate the only member, and has also started it.
 func (c Candidate) formed() bool {
 	return c.Data == Available && c.progress().Isolated && c.progress().Member == c.member() &&
 		len(c.View.Members) == 1 && c.View.ReadErr == nil
@@ -150,7 +151,7 @@ func situationOf(s *health.Snapshot) situation {
 	return d
 }
 
-// working reports whether etcd has its quorum, and no recovery has anything to do with that.
+// working reports whether etcd has its quorum, and no interrupted recovery has made a candidate the only member.
 func (d situation) working() bool {
 	return d.state.HasQuorum() && !slices.ContainsFunc(d.candidates, Candidate.isAlone)
 }
@@ -229,7 +230,8 @@ func abandonedError(c Candidate, selection health.Selection) error {
 // bestCandidate returns the index of the candidate with the most recent data. If there's a better way to get the quorum
 // back, or data of unknown age, or none, it returns an error. members includes the unreachable ones.
 //
-// A checkpoint never makes a candidate the survivor. It only says how recent data is that hasn't changed since.
+// A checkpoint never makes a candidate the survivor. It only says how recent the candidate's data is, as long as that
+// data hasn't changed since the checkpoint.
 func bestCandidate(candidates []Candidate, members []etcd.Member) (int, error) {
 	voters := etcd.Voters(members)
 	known := names(candidates, func(c Candidate) bool {

@@ -36,8 +36,9 @@ func (g Update) next(s *health.Snapshot) Stage {
 	return stage
 }
 
-// diffsOf returns how the hosts and the ClusterConfig object differ from the cluster file. Where k0s keeps starting
-// and ending, differences come and go. So repairs have no diffs, and those of an unfinished update are unstable.
+// diffsOf returns how the hosts and the ClusterConfig object differ from the cluster file. While k0s is in a crash
+// loop, each observation can find other differences. So repair stages have no diffs, and the diff of a host with an
+// unfinished update is Unstable.
 func diffsOf(s *health.Snapshot) []Diff {
 	diffs := []Diff{{Subject: clusterConfig(), Changes: s.Drift.Changes}}
 	add := func(h health.Host) {
@@ -138,9 +139,9 @@ func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
 	return chosen
 }
 
-// inUpdateOrder puts the controllers first that may not work, because no other one can restart until they do. etcd's
-// leader comes last, so that the leadership only moves once. If the others would deploy different workloads, k0s's
-// leader comes even later, so that its successor already has the new manifests and charts.
+// inUpdateOrder puts the controllers that may be broken first, because a healthy controller can't restart until those
+// work. etcd's leader comes last, so that the leadership only moves once. If the other controllers would deploy
+// different workloads, k0s's leader comes even later, so that its successor already has the new manifests and charts.
 func inUpdateOrder(s *health.Snapshot, controllers []controller) []controller {
 	order := func(c controller) int {
 		switch {

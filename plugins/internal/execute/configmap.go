@@ -16,9 +16,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 )
 
-// saveHosts updates the ConfigMap kubectl-ha. For ha-status without a cluster file, it says how to reach the load
-// balancer and the controllers. Its content is a cluster file without secrets (see config.File.Portable). It doesn't
-// list the members in leaving.
+// saveHosts updates the ConfigMap kubectl-ha, which tells ha-status how to reach the load balancer and the controllers
+// if the user has no cluster file. The ConfigMap contains a cluster file without secrets (see config.File.Portable).
+// The members in leaving are left out.
 func saveHosts(cp *controlplane.Scope, leaving ...etcd.Member) step.Step {
 	return step.Step{
 		Skip: func(ctx context.Context) (string, error) {

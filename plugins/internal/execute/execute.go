@@ -163,8 +163,9 @@ func (e *Executor) Preflight(ctx context.Context, find func(*health.Snapshot) []
 	})
 }
 
-// preflight calls a function that observes and checks. Another command's unfinished work looks like problems, and their
-// fixes would harm that work. So problems only count if the function still finds them while the controllers are locked.
+// preflight calls check, which observes the cluster and looks for problems. The work of another running command can
+// look like a problem, and the suggested fix would harm that work. So if check finds problems, preflight locks the
+// controllers, and calls check again.
 func (e *Executor) preflight(ctx context.Context, check func() error) error {
 	problems := check()
 	if _, refused := errors.AsType[*cli.RefusedError](problems); !refused || !e.cp.Existed() {
@@ -239,7 +240,8 @@ func (e *Executor) State() *health.Snapshot { return e.cp.State }
 // Scope returns the hosts of the latest stage.
 func (e *Executor) Scope() *controlplane.Scope { return e.cp }
 
-// Observe implements loop.Cluster. Without locks, any state can be outdated, so it returns the one that the observer has.
+// Observe implements loop.Cluster. It only inspects the hosts again if the controllers are locked, or a stage has just
+// run. Otherwise, it returns the observer's cached state, because without locks, a new state could be outdated, too.
 func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	before, executed := e.cp.State, e.done.executed
 	if e.done.executed = nil; executed != nil {

@@ -11,8 +11,8 @@ import (
 )
 
 // survey reports whether a plan has nothing to do, so that the command needs no lock. That's the case if the plan
-// changes nothing in the state, all its steps can be skipped, and the cluster is healthy. It then returns steps that only
-// say so. In doubt, there's something to do.
+// changes nothing in the state, all its steps can be skipped, and the cluster is healthy. survey then returns steps
+// that only print those results. If anything is uncertain, idle is false.
 func (e *Executor) survey(ctx context.Context, p plan.Plan) (skipped []step.Step, idle bool) {
 	stage, objects := p[0], e.cp.State.Objects
 	if len(p) > 1 || stage.Scope.WithoutAPI || len(e.cp.OtherVoters()) > 0 || !stage.ChangesNothing(e.cp.State) {

@@ -24,7 +24,8 @@ type locks struct {
 	lost                          error // why a stage's context has ended early
 	syncerWaits                   bool  // the cluster has a syncer, which resumes once the locks are released
 
-	// stop ends the context of the stages if the Lease is lost. That context outlasts the Lease in reconnect.
+	// stop cancels the stages' context if the Lease is lost. When reconnect releases the Lease on purpose, the context
+	// stays valid.
 	stop context.CancelCauseFunc
 }
 
@@ -61,7 +62,8 @@ func (e *Executor) lock(ctx context.Context, withLease bool) error {
 	return nil
 }
 
-// lockControllers also returns an error if another command has changed the cluster file before.
+// lockControllers locks the controllers. It also returns an error if the cluster file has changed since this command
+// read it.
 func (e *Executor) lockControllers(ctx context.Context) error {
 	if e.locks.controllers {
 		return nil
@@ -136,8 +138,9 @@ func (e *Executor) ReleaseLeftoverLease(ctx context.Context) {
 	}
 }
 
-// releaseLeftoverLease releases the Lease of an interrupted command, which ha-status would ask the user to finish. The
-// controllers have to be locked. An error only leaves that warning in ha-status.
+// releaseLeftoverLease releases the Lease of an interrupted command. While that Lease exists, ha-status asks the user
+// to finish the command. The controllers have to be locked. Errors are ignored, because they only leave that warning in
+// ha-status.
 func (e *Executor) releaseLeftoverLease(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()

@@ -20,7 +20,8 @@ import (
 // This file has what a command says at its end.
 
 // Outcome describes how many controllers the control plane has, and how many failures it tolerates. The members in down
-// are among the voters. If it tolerates none, the text ends with the command that adds a controller.
+// are among the voters. If no member is down and the control plane can't tolerate a failure, the text ends with the
+// command that adds a controller.
 func Outcome(cp *controlplane.Scope, voters int, down ...etcd.Member) string {
 	text := fmt.Sprintf("The control plane at %s has %s", cp.File.LoadBalancer.Address, DescribeStrength(voters, down))
 	switch {

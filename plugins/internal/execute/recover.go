@@ -194,8 +194,8 @@ func (e *Executor) checkAddressServes(joining []*controlplane.Controller) verifi
 	}}
 }
 
-// routeTimeout is how long HAProxy needs to notice that the others have stopped. Before that, it doesn't give up its
-// last healthy server.
+// routeTimeout is how long HAProxy needs to notice that the other controllers have stopped. Until then, routeTo can't
+// remove the last server that still looks healthy.
 const routeTimeout = 15 * time.Second
 
 // runIsolated runs the host's etcd until it's the only member, and has the host's address.

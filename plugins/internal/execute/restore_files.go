@@ -34,8 +34,9 @@ func planFiles(ctx context.Context, cp *controlplane.Scope, file *backup.File) (
 	return all, errors.Join(errs...)
 }
 
-// planFilesOf makes the backup's version of a file count if all controllers need the same one, like an encryption key.
-// It then wins over the cluster file, too. Other files, like a server's private key, only fill gaps.
+// planFilesOf chooses the files that a controller gets from the backup. If all controllers need the same file, like an
+// encryption key, the backup's version replaces the ones on the host and in the cluster file. Other files, like a
+// server's private key, are only restored if the host would otherwise lack them.
 func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.File) (hostFiles, error) {
 	h := hostFiles{Controller: m}
 	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(file.ConfigFiles)), m.K0s.Creates)

@@ -62,7 +62,7 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 	var forNew, forOthers []error
 	b.fresh, forNew = machine.ChooseRelease(ctx, http.DefaultClient, []*machine.Machine{cp.Seed.Machine}, nil, b.wanted, "")
 	var wrong []*machine.Machine
-	if len(b.changing) > 0 { // they can copy a controller's binary. An error doesn't matter, because the copy is verified
+	if len(b.changing) > 0 { // these hosts can copy a controller's binary. The copy is verified, so ignore errors
 		wrong, _ = machine.WrongBinaries(ctx, controlplane.Machines(cp.Controllers()), b.wanted)
 	}
 	b.release, forOthers = machine.UpgradeTo(http.DefaultClient, b.changing, wrong, cp.Donors(), b.wanted)
@@ -140,7 +140,8 @@ func (b *binaries) stage(s *machine.Settings, on []plan.Host) step.Step {
 	}
 }
 
-// change comes after the data has moved, because an older etcd may not read that data.
+// change switches the hosts to the staged binary. It runs after plan.MoveDataAside, because an older etcd may be unable
+// to read the previous data.
 func (b *binaries) change(s *machine.Settings, on []plan.Host) step.Step {
 	hosts := b.among(on)
 	return step.Step{

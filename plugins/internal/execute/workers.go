@@ -85,8 +85,8 @@ func nodeOf(nodes []kube.Node, m *machine.Machine) kube.Node {
 // restart.
 const restartTimeout = time.Minute
 
-// awaitWorkers waits until the Nodes of all workers are ready, except those that weren't before the stage, unless
-// the stage starts them.
+// awaitWorkers waits until the workers' Nodes are ready. It skips workers that were already down before the stage,
+// unless the stage starts them.
 func (e *Executor) awaitWorkers() step.Step {
 	// problem says why a worker's Node isn't ready. A Node that waits for the user's network plugin is fine.
 	problem := func(nodes []kube.Node, m *machine.Machine) error {

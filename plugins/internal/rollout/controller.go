@@ -55,8 +55,9 @@ func HandOver(ctx context.Context, cp *controlplane.Scope, m *controlplane.Contr
 	return err
 }
 
-// RestartMember returns a restart that only protects etcd's quorum. It's for a full etcd. k0s then starts its member,
-// but gives up after a minute and tries again (k0s v1.36.3, "failed to create EtcdMember object").
+// RestartMember returns a restart that only protects etcd's quorum, and only waits for etcd. Use it while etcd is full.
+// In that state, k0s starts its etcd member, but gives up after a minute and tries again (k0s v1.36.3, "failed to
+// create EtcdMember object").
 func RestartMember(cp *controlplane.Scope, m *controlplane.Controller, write step.Step) *Rollout {
 	r := RestartBroken(cp, m, write)
 	r.Host.Check = func(ctx context.Context) error { return awaitOthers(ctx, cp, m, startTimeout, nil) }
@@ -107,9 +108,9 @@ func otherVoters(cp *controlplane.Scope, m *controlplane.Controller) []*controlp
 	})
 }
 
-// awaitOthers waits until the etcd members of all other controllers are healthy, and until ready succeeds for them, if
-// it's set. Otherwise, the error is a cli.RefusedError. If etcd doesn't run on the controller, a restart can't cost the
-// quorum, so the others don't matter.
+// awaitOthers waits until the etcd members of all other controllers are healthy. If the function ready isn't nil, it
+// also has to succeed for each of those controllers. After the timeout, the error is a cli.RefusedError. If neither k0s
+// nor etcd runs on m, a restart can't cost the quorum, so awaitOthers returns at once.
 func awaitOthers(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller, limit time.Duration,
 	ready func(*controlplane.Controller, context.Context) error) error {
 	others := otherVoters(cp, m)
@@ -207,7 +208,8 @@ func isExempt(cp *controlplane.Scope, member etcd.Member) bool {
 	return !member.Idle()
 }
 
-// ReclaimAddress restarts k0s if it has kept running after ReleaseAddress. Until then, it couldn't get the address.
+// ReclaimAddress restarts k0s if k0s has kept running after ReleaseAddress. Without that restart, the controller could
+// never get the virtual address again.
 func ReclaimAddress(cp *controlplane.Scope, m *controlplane.Controller) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		if !m.Config.CPLB() {

@@ -93,7 +93,7 @@ func (r *Rollout) PutBack(ctx context.Context, reporter *report.Reporter) error 
 	return r.run(ctx, reporter, r.putBack())
 }
 
-// takeOut returns the steps up to the change. Canceling run also cancels the rollback.
+// takeOut returns the steps up to and including the change. Canceling the context run also cancels the rollback.
 func (r *Rollout) takeOut(run context.Context) []step.Step {
 	h, c := r.Host, r.Change
 	check := step.Step{Title: "checking the other hosts", Run: h.Check}
@@ -171,7 +171,7 @@ func (r *Rollout) giveUp(ctx context.Context) error {
 // rollBack restores the previous settings, and restarts k0s if it may be using others.
 func (r *Rollout) rollBack(ctx context.Context) error {
 	inUse := r.phase == applied || r.Change.Interrupted
-	lost := errors.Is(r.problems[0], host.ErrDisconnected) // to any host, so the new settings aren't the cause
+	lost := errors.Is(r.problems[0], host.ErrDisconnected) // a lost connection to any host isn't the settings' fault
 	if r.Change.Write.Undo == nil || r.phase == updated || inUse && lost || ctx.Err() != nil {
 		return step.ErrIrreversible
 	}

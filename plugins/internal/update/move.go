@@ -161,7 +161,8 @@ func (r *Updater) restartMoved(ctx context.Context, v controlplane.Move) error {
 	return nil
 }
 
-// checkStop refuses to stop a member that the quorum depends on. Usually, the others ignore a member that has moved.
+// checkStop refuses to stop a member that the quorum depends on. That's rare for a member with a new address, because
+// the other members usually ignore it.
 func checkStop(s etcd.State, member etcd.Member) error {
 	strength := s.Strength()
 	if s.Healthy(member) && etcd.Tolerates(strength.Voters) > 0 && strength.MayFail() < 1 {

@@ -142,7 +142,7 @@ func stageOn(ctx context.Context, s *machine.Settings, release *machine.Release,
 		err = u.CheckUpgrade(version)
 	}
 	if err == nil && u.Controller != nil {
-		err = checkConfig(ctx, u, u.NewBinary(), nil) // it only unpacks its components when it starts
+		err = checkConfig(ctx, u, u.NewBinary(), nil) // the new k0s only unpacks its components when it starts
 	}
 	return version, err
 }

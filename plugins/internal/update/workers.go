@@ -36,8 +36,8 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 	}
 }
 
-// inBatches calls update for the workers, and stops after a batch with an error. Until the new settings work
-// on one worker, each batch only has one. If update continues without a worker, the others continue.
+// inBatches calls update for the workers, and stops after a batch with an error. Until the new settings work on one
+// worker, each batch has a single worker. A worker that update skips doesn't stop the run.
 func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
 	update func(context.Context, *drift.Update) error) error {
 	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Problem == nil })
@@ -54,8 +54,8 @@ func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
 	return nil
 }
 
-// updateWorker only returns an error if the new settings may be its cause. After other problems, such as a Node that
-// can't be drained, the run continues without the worker.
+// updateWorker only returns an error if the new settings may have caused the failure. After other problems, such as a
+// Node that can't be drained, the run continues without the worker.
 func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool) error {
 	restart := &rollout.Rollout{
 		Host:   rollout.Host{Name: a.Name()},

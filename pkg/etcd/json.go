@@ -18,7 +18,7 @@ type savedView struct {
 
 type savedState struct {
 	*stateFields
-	Silent map[uint64]string `json:",omitempty"`
+	Unreachable map[uint64]string `json:",omitempty"`
 }
 
 // MarshalJSON only keeps the text of ReadErr.
@@ -43,9 +43,9 @@ func (v *View) UnmarshalJSON(text []byte) error {
 // MarshalJSON only keeps the texts of errors.
 func (s State) MarshalJSON() ([]byte, error) {
 	saved := savedState{(*stateFields)(&s), map[uint64]string{}}
-	for id, err := range s.Silent {
+	for id, err := range s.Unreachable {
 		if err != nil {
-			saved.Silent[id] = err.Error()
+			saved.Unreachable[id] = err.Error()
 		}
 	}
 	return json.Marshal(saved)
@@ -56,8 +56,8 @@ func (s *State) UnmarshalJSON(text []byte) error {
 	*s = NewState(nil)
 	saved := savedState{stateFields: (*stateFields)(s)}
 	err := json.Unmarshal(text, &saved)
-	for id, cause := range saved.Silent {
-		s.Silent[id] = errors.New(cause)
+	for id, cause := range saved.Unreachable {
+		s.Unreachable[id] = errors.New(cause)
 	}
 	return err
 }

@@ -31,7 +31,7 @@ func view(id uint64, members []Member) View {
 func unreachable(id uint64) func(*State) {
 	return func(s *State) {
 		delete(s.Views, id)
-		s.Silent[id] = errors.New("no route to host")
+		s.Unreachable[id] = errors.New("no route to host")
 	}
 }
 
@@ -43,7 +43,7 @@ func only(ids ...uint64) func(*State) {
 			m, _ := s.Member(id)
 			members = append(members, m)
 		}
-		*s = State{Members: members, Views: map[uint64]View{}, Silent: map[uint64]error{}}
+		*s = State{Members: members, Views: map[uint64]View{}, Unreachable: map[uint64]error{}}
 		for _, id := range ids {
 			s.Views[id] = view(id, members)
 		}
@@ -194,7 +194,7 @@ func TestCanRemoveWhileOthersAreDown(t *testing.T) {
 // Callers need the cause to tell whether trying again can help.
 func TestRefusalWrapsWhyAMemberIsUnreachable(t *testing.T) {
 	s := quintet(unreachable(5))
-	if err := CanRemove(s, 1); !errors.Is(err, s.Silent[5]) {
+	if err := CanRemove(s, 1); !errors.Is(err, s.Unreachable[5]) {
 		t.Errorf("got %v", err)
 	}
 }

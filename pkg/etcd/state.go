@@ -10,15 +10,15 @@ import (
 
 // State combines what the members report about the cluster.
 type State struct {
-	Members []Member         // sorted by name and ID; see NewState
-	Views   map[uint64]View  // from the reachable members, by member ID
-	Silent  map[uint64]error // why members are unreachable, if that's known
+	Members     []Member         // sorted by name and ID; see NewState
+	Views       map[uint64]View  // from the reachable members, by member ID
+	Unreachable map[uint64]error // why members are unreachable, if that's known
 }
 
 // NewState combines the members' views. If some have a quorum, only their member lists count. The others can be
 // outdated, or from before a recovery.
 func NewState(views []View) State {
-	s := State{Views: map[uint64]View{}, Silent: map[uint64]error{}}
+	s := State{Views: map[uint64]View{}, Unreachable: map[uint64]error{}}
 	for _, v := range views {
 		s.Views[v.Status.ID] = v
 	}
@@ -53,7 +53,7 @@ func (s State) SeenBy(ids ...uint64) State {
 		}
 	}
 	seen := NewState(views)
-	seen.Silent = s.Silent
+	seen.Unreachable = s.Unreachable
 	return seen
 }
 
@@ -114,14 +114,14 @@ func (s State) Alarms() []Alarm {
 	})
 }
 
-// Problem returns the problem of an unhealthy member, or nil if the member is healthy. It wraps the reason in Silent.
+// Problem returns the problem of an unhealthy member, or nil if the member is healthy. It wraps the reason in Unreachable.
 func (s State) Problem(m Member) error {
 	view, answered := s.Views[m.ID]
 	switch {
 	case m.Name == "" && !answered:
 		return fmt.Errorf("member %x never started (peer %s)", m.ID, strings.Join(m.PeerURLs, ","))
-	case !answered && s.Silent[m.ID] != nil:
-		return fmt.Errorf("%s is unreachable: %w", m, s.Silent[m.ID])
+	case !answered && s.Unreachable[m.ID] != nil:
+		return fmt.Errorf("%s is unreachable: %w", m, s.Unreachable[m.ID])
 	case !answered:
 		return fmt.Errorf("%s is unreachable", m)
 	case view.Status.Leader == 0:

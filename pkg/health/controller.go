@@ -228,8 +228,8 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	switch member, _ := c.Member(d.Etcd.Members); {
 	case responds:
 		f.Detail = strings.Join(view.Status.Errors, "; ")
-	case f.Detail == "" && d.Etcd.Silent[member.ID] != nil:
-		f.Detail = d.Etcd.Silent[member.ID].Error()
+	case f.Detail == "" && d.Etcd.Unreachable[member.ID] != nil:
+		f.Detail = d.Etcd.Unreachable[member.ID].Error()
 	}
 	switch {
 	case !responds && c.API == nil: // an API server is only ready with its etcd, so a restart could cost the quorum

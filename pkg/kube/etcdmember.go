@@ -66,8 +66,8 @@ func backupOf(object metav1.Object) Backup {
 	return b
 }
 
-// ForgetBackups removes the annotations of scheduled backups from all EtcdMembers.
-func (c *Cluster) ForgetBackups(ctx context.Context) error {
+// DeleteBackupAnnotations removes the annotations of scheduled backups from all EtcdMembers.
+func (c *Cluster) DeleteBackupAnnotations(ctx context.Context) error {
 	members, err := c.EtcdMembers(ctx)
 	if err != nil {
 		return err

@@ -70,13 +70,13 @@ func (c *Cluster) SaveReboot(ctx context.Context, r Reboot) error {
 	return c.writeJSONEntry(ctx, rebootKey, r)
 }
 
-// ForgetReboot removes the progress of a reboot.
-func (c *Cluster) ForgetReboot(ctx context.Context) error {
+// ClearReboot removes the progress of a reboot.
+func (c *Cluster) ClearReboot(ctx context.Context) error {
 	return c.writeEntries(ctx, map[string]string{rebootKey: ""})
 }
 
-// ForgetMaintenance removes the marks of all load balancers, and the progress of a reboot.
-func (c *Cluster) ForgetMaintenance(ctx context.Context) error {
+// ClearMaintenance removes the marks of all load balancers, and the progress of a reboot.
+func (c *Cluster) ClearMaintenance(ctx context.Context) error {
 	return c.writeEntries(ctx, map[string]string{balancersKey: "", rebootKey: ""})
 }
 

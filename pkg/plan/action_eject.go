@@ -249,16 +249,16 @@ func (a RemoveBackups) Describe() Description {
 		Consequence{DeletesData, "If %s has backups, they will be deleted.", deleted})
 }
 
-// KeepForgottenData moves the data of a member that the cluster no longer knows to a folder that a reset leaves alone.
-type KeepForgottenData struct{ Removal }
+// KeepOrphanedData moves the data of a member that the cluster no longer knows to a folder that a reset leaves alone.
+type KeepOrphanedData struct{ Removal }
 
 // Describe implements Action.
-func (a KeepForgottenData) Describe() Description {
+func (a KeepOrphanedData) Describe() Description {
 	return a.onHost("keep-data", "Keep its etcd data", Consequence{DeletesData, "%s may have etcd data that the " +
 		"cluster lacks. That data won't be merged, but a copy stays on the disk.", a.hosts()})
 }
 
-func (a KeepForgottenData) effect(p prediction) { p.eachController(a.hosts(), dropData) }
+func (a KeepOrphanedData) effect(p prediction) { p.eachController(a.hosts(), dropData) }
 
 // ResetTarget deletes k0s's data and configuration from the host.
 type ResetTarget struct{ Removal }

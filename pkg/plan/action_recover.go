@@ -333,13 +333,13 @@ func (EndOperations) effect(p prediction) {
 	p.changeObjects(func(o *health.Objects) { o.Upgrade, o.Held, o.Interrupted = nil, nil, "" })
 }
 
-// ForgetBalancers deletes the restored syncer and empties the ConfigMap kubectl-ha, because both refer to the backup's
+// DetachBalancers deletes the restored syncer and empties the ConfigMap kubectl-ha, because both refer to the backup's
 // load balancers. These may still serve the original cluster, and the syncer would point them at the restored cluster.
-type ForgetBalancers struct{ noEffect }
+type DetachBalancers struct{ noEffect }
 
 // Describe implements Action.
-func (ForgetBalancers) Describe() Description {
-	return Description{ID: "forget-load-balancers", Title: "Forget the previous load balancers"}
+func (DetachBalancers) Describe() Description {
+	return Description{ID: "detach-load-balancers", Title: "Detach the previous load balancers"}
 }
 
 // ReplaceMarks removes the marks and cordons that our commands had set when the backup was taken. The restore brings

@@ -72,7 +72,7 @@ func (e *ejection) leave() {
 
 	e.addIf(isMember && !r.SkipSnapshot, TakeSnapshot{Removal: r})
 	e.addIf(r.Reachable() && !r.Listed, SaveAddress{Removal: r})
-	e.addIf(r.needsMark(s) && (isMember || !e.hasForgottenData()), MarkForRemoval{r})
+	e.addIf(r.needsMark(s) && (isMember || !e.hasOrphanedData()), MarkForRemoval{r})
 	e.addIf(!e.targetWorks() && r.isOnlyServer(s), RemoveFromBalancer{Removal: r}) // that adds the others first
 	e.add(WithdrawTraffic{Removal: r})
 	e.addIf(isMember, TransferLeadership{Removal: r})
@@ -102,7 +102,7 @@ func (e *ejection) cleanUp() {
 	e.requireIf(r.Listed, EntryCanBeRemoved)
 
 	e.addIf(r.Reachable(), RemoveBackups{Removal: r})
-	e.addIf(wipes && e.hasForgottenData(), KeepForgottenData{r})
+	e.addIf(wipes && e.hasOrphanedData(), KeepOrphanedData{r})
 	e.addIf(wipes, ResetTarget{r})
 	e.addIf(e.state.Endpoint.Unicast, UpdatePeers{on(e.remaining)})
 	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r}, RecordRemoval{Removal: r})
@@ -111,10 +111,10 @@ func (e *ejection) cleanUp() {
 	e.Last = true
 }
 
-// hasForgottenData reports whether the host has etcd data that may not belong to the member being removed. That member
+// hasOrphanedData reports whether the host has etcd data that may not belong to the member being removed. That member
 // is the one in etcd's list, or else the one that an interrupted run has marked. Data that lists none of the remaining
 // members also counts. After a recovery or restore, such data can have changes that the cluster lacks.
-func (e *ejection) hasForgottenData() bool {
+func (e *ejection) hasOrphanedData() bool {
 	id := e.r.Member.ID
 	object, _ := e.r.EtcdMemberIn(e.state.Objects.EtcdMembers)
 	if id == 0 && object.DrainedBy != "" && !health.OutOfService(object.DrainedBy) { // see needsMark

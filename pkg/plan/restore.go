@@ -128,7 +128,7 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	stage.addIf(!seed.Starts(), InstallService{one(seed)})
 	stage.addIf(!seed.Running, StartControllers{one(seed)})
 	stage.add(AwaitAPI{}, VerifyRestore{Began: checkpoint.Began}, EndOperations{})
-	stage.addIf(g.Backup.NewAddress, ForgetBalancers{})
+	stage.addIf(g.Backup.NewAddress, DetachBalancers{})
 	stage.add(
 		DeleteStaleObjects{Returning: on(filter(controllers, hasCA)).Hosts},
 		ReplaceMarks{OutOfService: on(nil, outOfService...).Hosts},

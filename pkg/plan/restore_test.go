@@ -31,7 +31,7 @@ func restoreCases() goalCases {
 			"unpack-backup(cp1)", "save-backup(",
 			"stop-all(cp1 cp2 cp3)", "keep-data", "affects(cp1 cp2 cp3)", "change-version", "restore-backup(cp1)",
 			"stage 2", "restore-files", "install-service(cp1)", "start-first(cp1)", "check-restored", "end-operations",
-			"restart-workers(w1)", "stage 3", "join(cp2 cp3)", "delete-checkpoints(cp1)", "!reset", "!forget-load-balancers",
+			"restart-workers(w1)", "stage 3", "join(cp2 cp3)", "delete-checkpoints(cp1)", "!reset", "!detach-load-balancers",
 		}},
 		"on new hosts": {0, 3, nil, []string{
 			string(OriginalIsGone), "hooks-before(cp1)", "install-k0s(cp1)", "restore-backup(cp1)", "stage 3",
@@ -123,10 +123,10 @@ func restoreCases() goalCases {
 
 func TestRestorePlan(t *testing.T) { restoreCases().run(t, restoreGoal) }
 
-func TestRestoredCopyForgetsTheLoadBalancersOfItsOriginal(t *testing.T) {
+func TestRestoredCopyDetachesTheLoadBalancersOfItsOriginal(t *testing.T) {
 	goal := restoreGoal
 	goal.Backup.NewAddress = true
-	goalCases{"a copy": {0, 1, nil, []string{"forget-load-balancers", "configure-load-balancer"}}}.run(t, goal)
+	goalCases{"a copy": {0, 1, nil, []string{"detach-load-balancers", "configure-load-balancer"}}}.run(t, goal)
 }
 
 // The hour in which a restore can continue only begins with its last stage.

@@ -108,7 +108,7 @@ func TestActions(t *testing.T) {
 		{"promote a learner", withLearner, promote("cp4"), 0, "", "Promoted cp4 (d4)"},
 		{"promote a learner that's still starting", func(c *fakeCluster) { withLearner(c); c.Starting = 0xd4 }, promote("cp4"), 0, "",
 			"Promoted cp4 (d4)"},
-		{"promote a dead learner", func(c *fakeCluster) { withLearner(c); c.Silent[0xd4] = true }, promote("cp4"), 3, "", "cp4 (d4)"},
+		{"promote a dead learner", func(c *fakeCluster) { withLearner(c); c.Unreachable[0xd4] = true }, promote("cp4"), 3, "", "cp4 (d4)"},
 		{"promote a voter", unchanged, promote("cp3"), 0, "", "cp3 (c3)"},
 		{"remove a member again", unchanged, remove("8e9e05c52164694d"), 0, "", "8e9e05c52164694d"},
 		{"promote too early", func(c *fakeCluster) { withLearner(c); c.Behind = true }, promote("d4"), 3,
@@ -251,9 +251,9 @@ func TestChangesAfterThePrompt(t *testing.T) {
 		code      int
 		calls     string
 	}{
-		"another member fails": {func(c *fakeCluster, _ *connection) { c.Silent[0xb2] = true }, cli.ExitRefused, ""},
+		"another member fails": {func(c *fakeCluster, _ *connection) { c.Unreachable[0xb2] = true }, cli.ExitRefused, ""},
 		"all members fail": {func(c *fakeCluster, _ *connection) {
-			c.Silent[0xa1], c.Silent[0xb2], c.Silent[0xc3] = true, true, true
+			c.Unreachable[0xa1], c.Unreachable[0xb2], c.Unreachable[0xc3] = true, true, true
 		}, cli.ExitRefused, ""},
 		"an upgrade begins": {func(c *fakeCluster, conn *connection) {
 			c.upgrade = "Schedulable"

@@ -40,10 +40,10 @@ func TestDashboard(t *testing.T) {
 				change func()
 			}{
 				{"first refresh", func() {}},
-				{"cp3 doesn't respond", func() { cluster.Silent[0xc3] = true }},
+				{"cp3 doesn't respond", func() { cluster.Unreachable[0xc3] = true }},
 				{"no change", func() {}},
 				{"cp3 responds, cp2 is the leader, and the terminal is narrower", func() {
-					cluster.Silent[0xc3], cluster.Leader = false, 0xb2
+					cluster.Unreachable[0xc3], cluster.Leader = false, 0xb2
 					if err := pty.Resize(c.narrower, c.rows); err != nil {
 						t.Fatal(err)
 					}

@@ -144,7 +144,7 @@ func rowOf(s etcd.State, m etcd.Member) row {
 		r.Role = roleLeader
 	}
 	if !responded {
-		if err := s.Silent[m.ID]; err != nil {
+		if err := s.Unreachable[m.ID]; err != nil {
 			r.Errors = []string{err.Error()}
 		}
 		return r

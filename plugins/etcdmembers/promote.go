@@ -32,7 +32,7 @@ func (o *Options) promote(ctx context.Context, argument string) error {
 	}
 	defer conn.close()
 	m, err := find(c.Etcd.Members, argument)
-	if err == nil && m.Learner && c.Etcd.Silent[m.ID] != nil {
+	if err == nil && m.Learner && c.Etcd.Unreachable[m.ID] != nil {
 		// After a learner has published its name, it can need 7 s to respond (etcd v3.6.14, publishV3 in
 		// server/etcdserver/server.go). That's longer than one poll waits, and k0s may have promoted it in the
 		// meantime.

@@ -22,7 +22,7 @@ func TestRun(t *testing.T) {
 	}{
 		{"healthy", "table wide json yaml name", unchanged, true},
 		{"unreachable", "table wide json", down("10.10.1.2"), false},
-		{"not-responding", "wide", func(c *fakeCluster) { c.Silent[0xc3] = true }, false},
+		{"not-responding", "wide", func(c *fakeCluster) { c.Unreachable[0xc3] = true }, false},
 		{"no-quorum", "table name", func(c *fakeCluster) {
 			down("10.10.0.2", "10.10.1.2")(c)
 			c.Leader, c.apiErr = 0, errors.New("etcdserver: request timed out")
@@ -79,7 +79,9 @@ func TestRunFailsIfItFindsNoMembers(t *testing.T) {
 	}{
 		"all hosts are down": {func(c *fakeCluster) { c.noAPI = true; down("10.10.0.2", "10.10.1.2", "10.10.2.2")(c) },
 			"connecting to root@10.10.0.2:22: no route to host"},
-		"k0s is stopped": {func(c *fakeCluster) { c.noAPI, c.Silent = true, map[uint64]bool{0xa1: true, 0xb2: true, 0xc3: true} },
+		"k0s is stopped": {func(c *fakeCluster) {
+			c.noAPI, c.Unreachable = true, map[uint64]bool{0xa1: true, 0xb2: true, 0xc3: true}
+		},
 			"etcd doesn't work on cp1, cp2 and cp3"},
 		"new hosts": {func(c *fakeCluster) {
 			c.noAPI = true
@@ -125,7 +127,7 @@ type tables struct {
 
 func (w *tables) Write(p []byte) (int, error) {
 	if w.last == "" {
-		w.c.Silent[0xc3] = true
+		w.c.Unreachable[0xc3] = true
 	}
 	w.last = string(p)
 	if w.c.opened.Load() > 1 {

@@ -90,7 +90,7 @@ func TestSave(t *testing.T) {
 	}
 	e := etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2"), etcdtest.Member(2, "cp2", "10.10.1.2"), etcdtest.Member(3, "cp3", "10.10.2.2"))
 	w.Settings.Timeout = time.Minute
-	e.Silent[1], e.Leader, e.Err = true, 0, etcd.ErrUnsafe
+	e.Unreachable[1], e.Leader, e.Err = true, 0, etcd.ErrUnsafe
 	hosts := observetest.New(t, w, e, nil)
 	path := filepath.Join(t.TempDir(), "backup.tar.gz")
 	var output strings.Builder

@@ -102,7 +102,7 @@ func beginUpgrade(w *world) {
 
 func TestLastMomentChecksRollBack(t *testing.T) {
 	for name, fault := range map[string]func(*world){
-		"another member fails":     func(w *world) { w.Silent[0xb2] = true },
+		"another member fails":     func(w *world) { w.Unreachable[0xb2] = true },
 		"an upgrade begins":        beginUpgrade,
 		"only two voters are left": func(w *world) { w.Drop(0xb2) },
 	} {
@@ -175,7 +175,7 @@ func TestReset(t *testing.T) {
 		t.Errorf("the output must name the original configuration:\n%s", w.Said())
 	}
 
-	w = newWorld(t, reinstalled, func(w *world) { w.Silent[0xc3] = true })
+	w = newWorld(t, reinstalled, func(w *world) { w.Unreachable[0xc3] = true })
 	w.start("cp3").mustExecute("reset")
 	if did := w.Hosts["10.10.2.2"].Did(); strings.Contains(did, "/etc/cni") {
 		t.Errorf("the files of other software were deleted:\n%s", did)
@@ -289,7 +289,7 @@ func fiveMembers(w *world) {
 	w.Hosts["10.10.3.2"] = machinetest.NewConn(w.t, config.Connection{SSH: &config.SSH{Address: "10.10.3.2"}}, "cp4", "10.10.3.2")
 	w.ControlPlane("10.10.3.2")
 	dead("10.10.2.2")(w)
-	w.Silent[0xe5] = true
+	w.Unreachable[0xe5] = true
 }
 
 func TestQuestionAndSummary(t *testing.T) {
@@ -326,7 +326,7 @@ func TestQuestionAndSummary(t *testing.T) {
 // The command leaves cp2 alone, but the quorum needs its member.
 func TestAFailedControllerIsRemovedWhileAnotherIsOutOfService(t *testing.T) {
 	w := newWorld(t, func(w *world) {
-		w.Silent[0xc3] = true
+		w.Unreachable[0xc3] = true
 		if err := w.api.MarkEtcdMember(t.Context(), "cp2", health.MaintenanceMark); err != nil {
 			t.Fatal(err)
 		}

@@ -143,7 +143,7 @@ func dead(address string) func(w *world) {
 	return func(w *world) {
 		delete(w.Hosts, address)
 		for _, m := range w.List() {
-			w.Silent[m.ID] = w.Silent[m.ID] || m.HasAddress(netip.MustParseAddr(address))
+			w.Unreachable[m.ID] = w.Unreachable[m.ID] || m.HasAddress(netip.MustParseAddr(address))
 		}
 	}
 }

@@ -170,7 +170,7 @@ func (r *run) executeEject(action plan.Action) error {
 			func() error { return r.change(h, "disable k0s", func() { h.enabled = false }) })
 	case plan.RemoveBackups:
 		return r.visit(a)
-	case plan.KeepForgottenData:
+	case plan.KeepOrphanedData:
 		return r.change(h, "move the data aside", func() {
 			if h.data != nil && r.seed.data != nil && h.data.history != r.seed.data.history {
 				r.cluster.owed &^= h.data.writes &^ r.seed.data.writes // the user has agreed to continue without them

@@ -81,7 +81,7 @@ func (r *run) executeMaintenance(action plan.Action) error {
 		if len(r.incomplete) > 0 {
 			return nil
 		}
-		_ = r.write("forget the reboot", func(s *state) { s.maintenance.Reboot = kube.Reboot{} }) // only a warning
+		_ = r.write("clear the reboot", func(s *state) { s.maintenance.Reboot = kube.Reboot{} }) // only a warning
 		return r.stopped
 	}
 	return errOtherArea

@@ -70,7 +70,7 @@ func (r *run) executeRestore(action plan.Action) error {
 		return problemIf(s.restored != r.backup.id, "%s runs with other data than the backup's", r.seed)
 	case plan.EndOperations:
 		return r.write("delete the Lease", func(s *state) { s.lease = nil })
-	case plan.ForgetBalancers:
+	case plan.DetachBalancers:
 		return r.write("delete the syncer and the ConfigMap", func(s *state) { s.syncer, s.saved = nil, saved{} })
 	case plan.ReplaceMarks:
 		return r.replaceMarks(r.hostsOf(a.OutOfService))

@@ -19,8 +19,8 @@ import (
 // Cluster is an etcd cluster in memory.
 type Cluster struct {
 	Leader uint64
-	// Silent are the members that don't respond, by ID.
-	Silent map[uint64]bool
+	// Unreachable are the members that don't respond, by ID.
+	Unreachable map[uint64]bool
 	// Starting is the ID of a member that doesn't respond to the first request for its view.
 	Starting uint64
 	// Moved has the IDs of members that run at another address than etcd lists.
@@ -46,7 +46,7 @@ type Cluster struct {
 
 // New returns a cluster with these members. The first one is the leader.
 func New(members ...etcd.Member) *Cluster {
-	c := &Cluster{Silent: map[uint64]bool{}, Moved: map[netip.Addr]uint64{}, members: members}
+	c := &Cluster{Unreachable: map[uint64]bool{}, Moved: map[netip.Addr]uint64{}, members: members}
 	if len(members) > 0 {
 		c.Leader = members[0].ID
 	}
@@ -133,7 +133,7 @@ func (p *Client) Members(context.Context) ([]etcd.Member, error) {
 // View returns the member's view.
 func (p *Client) View(context.Context) (etcd.View, error) {
 	c := p.cluster
-	if p.id == 0 || c.Silent[p.id] || c.finishStart(p.id) {
+	if p.id == 0 || c.Unreachable[p.id] || c.finishStart(p.id) {
 		return etcd.View{}, errors.New("connection refused")
 	}
 	members := c.List()

@@ -234,7 +234,7 @@ func Unschedule(cp *controlplane.Scope) step.Step {
 			if err != nil {
 				return err
 			}
-			return k.ForgetBackups(ctx)
+			return k.DeleteBackupAnnotations(ctx)
 		},
 	}
 }

@@ -32,7 +32,7 @@ func (m *Controller) View(ctx context.Context, s *machine.Settings) (view etcd.V
 }
 
 // Ask asks the etcd members on reachable hosts for their views. The error names those that didn't respond, and so does
-// Poll.Silent.
+// Poll.Unreachable.
 func Ask(ctx context.Context, s *machine.Settings, hosts []*Controller) (Poll, error) {
 	var mu sync.Mutex
 	var views []etcd.View
@@ -52,7 +52,7 @@ func Ask(ctx context.Context, s *machine.Settings, hosts []*Controller) (Poll, e
 	for m, err := range failures {
 		for _, member := range p.Members {
 			if member.HasAddress(m.Address) {
-				p.Silent[member.ID] = err
+				p.Unreachable[member.ID] = err
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func (p Poll) ExplainSilence(hosts []*Controller) {
 	for _, m := range hosts {
 		for _, member := range p.Members {
 			if !m.Inspected && m.HasAddressOf(member) {
-				p.Silent[member.ID] = m.Problem
+				p.Unreachable[member.ID] = m.Problem
 			}
 		}
 	}
@@ -79,7 +79,7 @@ func (cp *Scope) Poll(ctx context.Context) Poll {
 			asked = append(asked, m)
 		}
 	}
-	p, _ := Ask(ctx, cp.Settings, machine.Filter(asked, func(m *Controller) bool { // p.Silent has the errors
+	p, _ := Ask(ctx, cp.Settings, machine.Filter(asked, func(m *Controller) bool { // p.Unreachable has the errors
 		ca := cp.Observed(m).CA
 		return id.HasCA(ca) || ca == "" && cp.IsVoter(m) // the stage may have joined it
 	}))

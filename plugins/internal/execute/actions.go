@@ -192,8 +192,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.verifyRestore(a)
 	case plan.EndOperations:
 		return endOperations(cp)
-	case plan.ForgetBalancers:
-		return forgetBalancers(cp)
+	case plan.DetachBalancers:
+		return detachBalancers(cp)
 	case plan.ReplaceMarks:
 		return replaceMarks(cp, e.machines(a.OutOfService))
 	case plan.RestartWorkers:

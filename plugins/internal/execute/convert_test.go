@@ -48,7 +48,7 @@ func TestConvertNeedsHealthyMembers(t *testing.T) {
 	const restart = "restart k0scontroller"
 	w, e := withoutAddress(t)
 	w.Hosts["10.10.0.2"].Fail[restart] = machinetest.ErrBroken
-	e.Silent[3] = true
+	e.Unreachable[3] = true
 	hosts := observetest.New(t, w, e, controlplanetest.API())
 	s := conversion(t, hosts, e.List())
 	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {

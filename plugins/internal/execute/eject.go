@@ -116,7 +116,7 @@ func (l *removal) step(action plan.Action) step.Step {
 		return l.disconnect()
 	case plan.RemoveBackups:
 		return l.removeBackups()
-	case plan.KeepForgottenData:
+	case plan.KeepOrphanedData:
 		return l.keepData()
 	case plan.ResetTarget:
 		return machine.Reset(l.cp.Settings, []*machine.Machine{l.machine})

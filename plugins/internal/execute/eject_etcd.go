@@ -31,7 +31,7 @@ func (l *removal) poll(ctx context.Context) (membership, error) {
 	}
 	seed, _ := etcd.ByAddress(s.Members, l.cp.Seed.Address)
 	if s.seed = seed.ID; s.Clients[s.seed] == nil {
-		return s, fmt.Errorf("etcd on %s doesn't respond: %w", l.cp.Seed.Conn.Name(), s.Silent[s.seed])
+		return s, fmt.Errorf("etcd on %s doesn't respond: %w", l.cp.Seed.Conn.Name(), s.Unreachable[s.seed])
 	}
 	for id, view := range s.Views { // the member's own list is outdated after the removal
 		s.listed = s.listed || id != l.Member.ID && l.Member.In(view.Members)

@@ -78,7 +78,7 @@ func lostQuorumSite(t *testing.T) (site fakeSite, cp3 *machinetest.Conn) {
 	t.Helper()
 	site = newFakeSite(t, 3)
 	site.File.Cluster.Hosts = site.File.Cluster.Controllers() // like ha-recover
-	site.etcd.Leader, site.etcd.Silent[0xc2] = 0, true
+	site.etcd.Leader, site.etcd.Unreachable[0xc2] = 0, true
 	return site, site.PowerOff(cp3IP)
 }
 

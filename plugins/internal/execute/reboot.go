@@ -343,7 +343,7 @@ func (e *Executor) finishReboot() step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		k, err := e.cp.API(ctx)
 		if err == nil {
-			err = k.ForgetReboot(ctx)
+			err = k.ClearReboot(ctx)
 		}
 		if err != nil {
 			e.cp.Report.Warn(fmt.Sprintf("the next run of this command will only finish this one: %v", err))

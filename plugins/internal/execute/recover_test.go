@@ -18,7 +18,7 @@ func TestRecoveryLooksAgainAfterTheQuestion(t *testing.T) {
 	}{
 		"the quorum has returned": {func(site fakeSite, _ *machinetest.Conn) { site.etcd.Leader = 0xc1 }, cli.ExitDone},
 		"another one is the only live member": {func(site fakeSite, _ *machinetest.Conn) {
-			site.etcd.Silent = map[uint64]bool{0xc1: true}
+			site.etcd.Unreachable = map[uint64]bool{0xc1: true}
 		}, cli.ExitRetry},
 		"a lost host has booted": {func(site fakeSite, cp3 *machinetest.Conn) { site.Hosts[cp3IP] = cp3 }, cli.ExitRefused},
 		"a lost host can't be inspected": {func(site fakeSite, cp3 *machinetest.Conn) {

@@ -171,7 +171,7 @@ func endOperations(cp *controlplane.Scope) step.Step {
 	})
 }
 
-func forgetBalancers(cp *controlplane.Scope) step.Step {
+func detachBalancers(cp *controlplane.Scope) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
 		return errors.Join(k.DeleteSyncer(ctx, manifests.Secret), k.WriteConfigMap(ctx, kube.ConfigMap{}))
 	})

@@ -45,7 +45,7 @@ func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.F
 			return needed.Path == path && !needed.PerHost()
 		})
 	})
-	if err := m.ForgetFiles(shared); err != nil {
+	if err := m.SkipFiles(shared); err != nil {
 		return h, err
 	}
 	missing, err := m.Missing(ctx, paths...)

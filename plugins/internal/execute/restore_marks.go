@@ -15,7 +15,7 @@ import (
 
 func replaceMarks(cp *controlplane.Scope, outOfService []*machine.Machine) step.Step {
 	return withAPI(cp, func(ctx context.Context, k *kube.Cluster) error {
-		return errors.Join(k.ForgetMaintenance(ctx), unmarkControllers(ctx, k), markWorkers(ctx, k, outOfService))
+		return errors.Join(k.ClearMaintenance(ctx), unmarkControllers(ctx, k), markWorkers(ctx, k, outOfService))
 	})
 }
 

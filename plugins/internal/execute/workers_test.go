@@ -98,7 +98,7 @@ func TestWarningAboutWorkersNotInTheFile(t *testing.T) {
 		!strings.Contains(got, "\n+    externalAddress: 10.10.4.10\n") {
 		t.Errorf("dry run: got %s, %v", got, err)
 	}
-	e.Silent[3] = true // the first restart is refused
+	e.Unreachable[3] = true // the first restart is refused
 	if err := s.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused {
 		t.Errorf("got %v", err)
 	}

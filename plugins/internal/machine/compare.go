@@ -172,8 +172,8 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool
 	return changed, err
 }
 
-// ForgetFiles removes the files with these paths from the host's entry, for the rest of the run.
-func (m *Machine) ForgetFiles(paths []string) error {
+// SkipFiles removes the files with these paths from the host's entry, for the rest of the run.
+func (m *Machine) SkipFiles(paths []string) error {
 	isListed := func(path string) bool { return slices.Contains(paths, path) }
 	if !slices.ContainsFunc(m.PlannedFiles(), isListed) {
 		return nil

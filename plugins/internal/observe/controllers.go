@@ -73,15 +73,15 @@ func (o *Controllers) Observe(ctx context.Context, use func(*kube.Cluster)) *hea
 func (o *Controllers) observeEach(ctx context.Context, hosts []*controller,
 	ifReady func(*kube.Cluster)) ([]*observation, controlplane.Poll) {
 	all := make([]*observation, len(hosts))
-	giveUp := make([]context.CancelCauseFunc, len(hosts))
+	cancelAPI := make([]context.CancelCauseFunc, len(hosts))
 	id := o.Identity()
 	var observing sync.WaitGroup
 	for i, m := range hosts {
 		all[i] = &observation{m, m.state()}
 		var apiCtx context.Context
-		apiCtx, giveUp[i] = context.WithCancelCause(ctx)
+		apiCtx, cancelAPI[i] = context.WithCancelCause(ctx)
 		observing.Go(func() {
-			defer giveUp[i](nil)
+			defer cancelAPI[i](nil)
 			if m.Inspected && id.HasCA(m.found.CA) {
 				o.observeK0s(ctx, all[i], func() (ready, agents *health.Cause) { return o.observeAPI(apiCtx, m, ifReady) })
 			}
@@ -90,7 +90,7 @@ func (o *Controllers) observeEach(ctx context.Context, hosts []*controller,
 	poll := o.ask(ctx)
 	for i, m := range hosts {
 		if view, responds := poll.Views[poll.IDs[m.Controller]]; responds && view.Status.Leader == 0 {
-			giveUp[i](errors.New("its etcd has no leader")) // its API server would need seconds to say that
+			cancelAPI[i](errors.New("its etcd has no leader")) // its API server would need seconds to say that
 		}
 	}
 	observing.Wait()
@@ -104,7 +104,7 @@ func (o *Controllers) observeEach(ctx context.Context, hosts []*controller,
 func (o *Controllers) ask(ctx context.Context) controlplane.Poll {
 	id := o.Identity()
 	ours := machine.Filter(o.all, func(m *controller) bool { return m.Inspected && id.HasCA(m.found.CA) })
-	poll, _ := controlplane.Ask(ctx, o.settings, connections(ours)) // poll.Silent has the errors
+	poll, _ := controlplane.Ask(ctx, o.settings, connections(ours)) // poll.Unreachable has the errors
 	return poll
 }
 

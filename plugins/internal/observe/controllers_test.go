@@ -131,7 +131,7 @@ func TestUnlistedMembersHaveTheSameKeys(t *testing.T) {
 		return w.Connect(ctx, conn)
 	}
 	s := inspect(t, w, connect).Observe(t.Context(), func(*kube.Cluster) {}).Etcd
-	if len(s.Views) != 2 || len(s.Silent) > 0 {
+	if len(s.Views) != 2 || len(s.Unreachable) > 0 {
 		t.Errorf("got %+v", s)
 	}
 }

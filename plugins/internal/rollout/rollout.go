@@ -97,8 +97,8 @@ func (r *Rollout) PutBack(ctx context.Context, reporter *report.Reporter) error 
 func (r *Rollout) takeOut(run context.Context) []step.Step {
 	h, c := r.Host, r.Change
 	check := step.Step{Title: "checking the other hosts", Run: h.Check}
-	mark := step.Step{Run: r.mark(c.Mark), Undo: func(context.Context) error { return r.giveUp(run) }}
-	if c.Mark != "" { // giveUp first waits until the host works
+	mark := step.Step{Run: r.mark(c.Mark), Undo: func(context.Context) error { return r.rollBackMark(run) }}
+	if c.Mark != "" { // rollBackMark first waits until the host works
 		h.StopTraffic.Undo, h.Drain.Undo = nil, nil
 	}
 	return slices.Concat([]step.Step{check}, r.preparations(run), []step.Step{
@@ -159,8 +159,8 @@ func (r *Rollout) reach(p phase) func(context.Context) error {
 	}
 }
 
-// giveUp puts a marked host back in service after a failure.
-func (r *Rollout) giveUp(ctx context.Context) error {
+// rollBackMark puts a marked host back in service after a failure.
+func (r *Rollout) rollBackMark(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return step.ErrIrreversible
 	}

@@ -222,8 +222,7 @@ func TestOnlyAFailedMemberWithoutEnabledServersStaysDrained(t *testing.T) {
 			s.eachServer(2, func(server *haproxy.ServerState) { server.Admin = haproxy.Maint })
 		}
 		if c.removed {
-			b := s.balancer()
-			b.Servers = slices.DeleteFunc(b.Servers, func(s haproxy.ServerState) bool { return member.HasAddress(s.Address) })
+			s.eachServer(2, func(server *haproxy.ServerState) { server.Backend = "the user's ingress" })
 		}
 		if got := s.StaysDrained(member); got != (c.down && (c.disabled || c.removed)) {
 			t.Errorf("%+v: got %t", c, got)

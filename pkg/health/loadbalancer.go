@@ -136,9 +136,8 @@ func (d *diagnosis) expectedServers() []haproxy.BackendServer {
 // service, or HAProxy would wait in vain for its health checks.
 func (s *Snapshot) StaysDrained(member etcd.Member) bool {
 	leavesItOut := func(b LoadBalancer) bool {
-		own := slices.DeleteFunc(slices.Clone(b.Servers), func(s haproxy.ServerState) bool { return !member.HasAddress(s.Address) })
-		return len(own) == 0 && len(b.EnabledAddresses()) > 0 ||
-			slices.ContainsFunc(own, func(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready })
+		own := b.serversAt(member.HasAddress)
+		return len(own) == 0 && len(b.EnabledAddresses()) > 0 || slices.ContainsFunc(own, isDisabled)
 	}
 	c, _ := s.ControllerOf(member)
 	isDown := !c.Serving() && !s.Etcd.Healthy(member)
@@ -207,14 +206,12 @@ func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair
 			detail(fmt.Sprintf(format, args...)).fix(repair))
 	}
 	for _, c := range controllers {
-		own := slices.DeleteFunc(slices.Clone(b.Servers), func(s haproxy.ServerState) bool {
-			return s.Address != c.Address || !slices.Contains(b.Backends, s.Backend)
-		})
+		own := b.serversAt(func(address netip.Addr) bool { return address == c.Address })
 		switch lines := haproxy.NotUp(b.Backends, b.Servers, []haproxy.BackendServer{c}); {
 		case len(lines) == 0:
 		case len(own) < len(b.Backends):
 			outdated("%s has no server for %s.", b.Name, c.Name)
-		case slices.ContainsFunc(own, func(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready }):
+		case slices.ContainsFunc(own, isDisabled):
 			findings.add(finding(BackendDrained, Problem, c.Name, "HAProxy on %s sends no traffic to "+theHosts, b.Name).
 				fix(run("Unless you're working on it", repair.Command...)))
 		default:
@@ -231,6 +228,15 @@ func (b LoadBalancer) compareServers(controllers []haproxy.BackendServer, repair
 	}
 	return findings
 }
+
+// serversAt returns the servers in the control plane's backends whose address matches.
+func (b LoadBalancer) serversAt(matches func(netip.Addr) bool) []haproxy.ServerState {
+	return slices.DeleteFunc(slices.Clone(b.Servers), func(s haproxy.ServerState) bool {
+		return !matches(s.Address) || !slices.Contains(b.Backends, s.Backend)
+	})
+}
+
+func isDisabled(s haproxy.ServerState) bool { return s.Admin != haproxy.Ready }
 
 // EnabledAddresses returns the address of each enabled server in the control plane's backends.
 func (b LoadBalancer) EnabledAddresses() []netip.Addr {

@@ -55,13 +55,21 @@ func (a PutBack) effect(p prediction) {
 	})
 }
 
-// Unmark ends the maintenance of a server without starting anything there. It only changes objects in the API.
-type Unmark struct{ Server Server }
+// Unmark ends the maintenance of servers without starting anything there. It only changes objects in the API.
+type Unmark struct{ Servers Servers }
 
 // Describe implements Action.
-func (Unmark) Describe() Description { return Description{ID: "unmark", Title: "End the maintenance"} }
+func (a Unmark) Describe() Description {
+	return On{a.Servers.Hosts()}.describe("unmark", "End the maintenance")
+}
 
-func (a Unmark) effect(p prediction) { p.markServer(a.Server, "") }
+func (a Unmark) isEmpty() bool { return len(a.Servers) == 0 }
+
+func (a Unmark) effect(p prediction) {
+	for _, server := range a.Servers {
+		p.markServer(server, "")
+	}
+}
 
 // RebootHosts takes the servers with one role out of service, reboots them, and puts them back. It connects to all
 // hosts again after each batch, because one of the servers may be the bastion. See NextBatch.

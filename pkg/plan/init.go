@@ -108,9 +108,9 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	stage.addIf(len(stopped.Hosts) > 0 || !seed.Serving(), AwaitAPI{Started: stopped.Hosts})
 	stage.add(AddExternalAddress{On: on(bypassing), Active: on(active).Hosts})
 	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
-	stage.add(endPreviousMaintenance(s, joining)...)
 	stage.add(
 		HealthCheckCertificate,
+		endPreviousMaintenance(s, joining),
 		joinControllers(joining, stage.Scope.Members),
 		UpdatePeers{on(peers)},
 		AllServers,

@@ -91,7 +91,7 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 	if missesMembers(s, members) { // hosts join through the load balancer
 		g.join = append(g.join, ReservedServers)
 	}
-	g.join = append(append(g.join, endPreviousMaintenance(s, newcomers)...), joinControllers(g.joining, members))
+	g.join = append(g.join, endPreviousMaintenance(s, g.joining), joinControllers(g.joining, members))
 	g.configure = []Action{
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},
 		SyncerLabels,
@@ -108,8 +108,8 @@ func growthOf(s *health.Snapshot, wanted func(controller) bool, leaving string) 
 
 // endPreviousMaintenance unmarks the controllers that were out of service when their previous members were removed. A new
 // member takes over the EtcdMember with its name, so the syncer would keep the controller drained.
-func endPreviousMaintenance(s *health.Snapshot, controllers []controller) []Action {
-	var actions []Action
+func endPreviousMaintenance(s *health.Snapshot, controllers []controller) Unmark {
+	var marked Servers
 	for _, o := range s.Objects.EtcdMembers {
 		i := slices.IndexFunc(controllers, func(c controller) bool { return c.Name == o.Name })
 		if i < 0 || !health.OutOfService(o.DrainedBy) || isVoter(controllers[i], s.Etcd.Members) {
@@ -119,9 +119,9 @@ func endPreviousMaintenance(s *health.Snapshot, controllers []controller) []Acti
 		if n, found := (Target{Node: o.Node()}).NodeIn(s.Objects.Nodes); found {
 			server.Node = n.Name
 		}
-		actions = append(actions, Unmark{server})
+		marked = append(marked, server)
 	}
-	return actions
+	return Unmark{marked}
 }
 
 // missesMembers reports whether a reachable HAProxy forwards to no member, such as one that isn't running.

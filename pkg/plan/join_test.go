@@ -63,7 +63,7 @@ func joinCases() goalCases {
 
 		"its previous member was out of service": {1, 1, func(d draft) {
 			d.Objects.EtcdMembers = []kube.EtcdMember{{Name: "cp2", DrainedBy: health.MaintenanceMark}}
-		}, []string{"unmark", "join(cp2)"}},
+		}, []string{"unmark(cp2)", "join(cp2)"}},
 
 		"only SSH fails":  {2, 1, func(d draft) { d.loseSSH(2) }, []string{"warn: cp2: no route", "tolerated(cp2)", "join(cp3)"}},
 		"a member is off": {3, 1, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},

@@ -61,7 +61,7 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 		return stage
 	}
 	if reason := whyBroken(s, server); reason != "" {
-		stage.add(Unmark{server})
+		stage.add(Unmark{Servers{server}})
 		stage.Incomplete = []error{fmt.Errorf("%s is no longer in maintenance, but it can't start, because %s: to see "+
 			"how to repair it, run `%s`", server.Name, reason, s.Selection.Suggest("kubectl ha-status"))}
 		return stage

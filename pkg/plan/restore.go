@@ -55,7 +55,8 @@ func checkAllRespond(s *health.Snapshot) []error {
 	for _, c := range unreachable(s) {
 		err := c.SSH.Err()
 		if isLost(c) {
-			err = fmt.Errorf("%w: power it on. If it's lost for good, delete its entry from the cluster file", err)
+			err = fmt.Errorf("%w: power it on. If it's lost for good, make sure that it stays off, and delete its entry "+
+				"from the cluster file", err)
 		}
 		problems = append(problems, err)
 	}

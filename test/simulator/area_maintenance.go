@@ -73,8 +73,9 @@ func (r *run) executeMaintenance(action plan.Action) error {
 	case plan.PutBack:
 		return r.putBack(a.Server)
 	case plan.Unmark:
-		h := r.find(a.Server.ID)
-		return inOrder(func() error { return r.cordon(h, false) }, func() error { return r.mark(h, "") })
+		return r.each(r.hostsOf(a.Servers.Hosts()), func(h *host) error {
+			return inOrder(func() error { return r.cordon(h, false) }, func() error { return r.mark(h, "") })
+		})
 	case plan.RebootHosts:
 		return r.rebootHosts(a)
 	case plan.FinishReboot:

@@ -137,7 +137,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.PutBack:
 		return step.Step{Run: func(ctx context.Context) error { return e.putBack(ctx, a.Server) }}
 	case plan.Unmark:
-		return e.unmark(a.Server)
+		return e.unmark(a.Servers)
 	case plan.RebootHosts:
 		return e.rebootHosts(a)
 	case plan.FinishReboot:

@@ -244,14 +244,16 @@ func (e *Executor) putBack(ctx context.Context, planned plan.Server) error {
 	return r.PutBack(ctx, e.cp.Report)
 }
 
-// unmark uncordons a server's Node, and removes its mark.
-func (e *Executor) unmark(planned plan.Server) step.Step {
+// unmark uncordons the servers' Nodes, and removes their marks.
+func (e *Executor) unmark(servers plan.Servers) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
-		if planned.Node != "" {
-			if err := rollout.DrainNode(e.cp, planned.Node, e.Rollout.Drain).Undo(ctx); err != nil {
-				return err
+		return host.Each(ctx, servers, e.cp.Parallel, func(ctx context.Context, s plan.Server) error {
+			if s.Node != "" {
+				if err := rollout.DrainNode(e.cp, s.Node, e.Rollout.Drain).Undo(ctx); err != nil {
+					return err
+				}
 			}
-		}
-		return e.marker(planned)(ctx, "")
+			return e.marker(s)(ctx, "")
+		})
 	}}
 }

@@ -137,7 +137,6 @@ func (m *Machine) reset(ctx context.Context, s *Settings, keep []string) error {
 		if err := m.K0s.Reset(ctx); err != nil {
 			return fmt.Errorf("%w: correct that, and rerun the command", m.At(err))
 		}
-		m.Facts.Services[m.ServiceName()] = "absent"
 		// `k0s reset` starts containerd, which creates /etc/cni.
 		if _, leftovers, err = m.remains(ctx, keep); err != nil {
 			return err

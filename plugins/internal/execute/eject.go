@@ -186,7 +186,7 @@ func (l *removal) verifications() []verification {
 			if err != nil {
 				return "", err
 			}
-			return describeVoters(s.Members), l.checkMembers(s.State)
+			return describeVoters(s.Strength()), l.checkMembers(s.State)
 		}},
 		{Name: "objects", Run: func(ctx context.Context) (string, error) {
 			_, left, err := l.findObjects(ctx)

@@ -92,13 +92,12 @@ func (e *Executor) checkMembers(ctx context.Context) (string, error) {
 	return health.Etcd(s, ready...).Summary, errors.Join(errs...)
 }
 
-// describeVoters describes how many voters etcd has, and how many failures it tolerates if all of them are healthy.
-func describeVoters(members []etcd.Member) string {
-	n := etcd.Voters(members)
-	if etcd.Tolerates(n) == 0 {
-		return cli.Count(n, "voter") + "; can't tolerate a failure"
+// describeVoters describes how many voters etcd has, and how many more failures it tolerates.
+func describeVoters(s etcd.Strength) string {
+	if s.MayFail() <= 0 {
+		return cli.Count(s.Voters, "voter") + "; can't tolerate a failure"
 	}
-	return fmt.Sprintf("%s; tolerates %s", cli.Count(n, "voter"), cli.Count(etcd.Tolerates(n), "failure"))
+	return fmt.Sprintf("%s; tolerates %s", cli.Count(s.Voters, "voter"), cli.Count(s.MayFail(), "failure"))
 }
 
 // checkNodes checks the Nodes of the controllers. awaitWorkers has already waited for those of the workers.

@@ -152,16 +152,18 @@ func (e *ejection) chooseRemaining() {
 }
 
 // checkPreviousMembers refuses to remove the survivor of a recovery while enough members from before the recovery run
-// to form their own quorum. Those members only shut down because the survivor tells them that they were removed.
+// to form their own quorum. Those members only shut down because the survivor tells them that they were removed. That
+// includes a survivor that a second recovery has removed, as long as k0s runs there.
 func (e *ejection) checkPreviousMembers() {
-	s := e.state
+	s, own := e.state, e.host.View(e.state.Etcd)
 	previous := filter(reachable(s), func(c controller) bool {
-		return c.Starts() && c.HasOtherHistory(s.Etcd) && e.r.Member.In(c.View(s.Etcd).Members)
+		view := c.View(s.Etcd)
+		isSurvivor := e.targetWorks() && e.r.Member.In(view.Members)
+		wasSurvivor := e.host.Starts() && own.IsVoter() && etcd.Member{ID: own.Status.ID}.In(view.Members) &&
+			!etcd.Member{ID: view.Status.ID}.In(own.Members)
+		return c.Starts() && c.HasOtherHistory(s.Etcd) && (isSurvivor || wasSurvivor)
 	})
-	if len(previous) == 0 || !e.targetWorks() {
-		return
-	}
-	if len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
+	if len(previous) > 0 && len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
 		e.refuse(health.Misplaced(previous, s.Etcd.Members, s.Selection)...)
 	}
 }

@@ -75,6 +75,12 @@ func ejectCases() map[string]ejectCase {
 			d.changeView(func(v *etcd.View) { v.Members = v.Members[:3] }, 2, 3)
 			d.crash(2, 3)
 		}, want{"refuse: cp2: found the data", "refuse: cp3: found the data"}},
+		"so does a survivor that a second recovery has removed": {5, "cp1", none, func(d draft) {
+			d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(1), draftMember(5)} }, 1)
+			d.changeView(func(v *etcd.View) { v.Members = v.Members[:4] }, 2, 3, 4)
+			d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(5)} }, 5)
+			d.crash(1, 2, 3, 4)
+		}, want{"refuse: cp2: found the data", "refuse: cp4: found the data"}},
 		"one of three stops first": {3, "cp3", none, nil, want{
 			check(ControllerCanBeReset), check(BalancersCanDrain), check(SnapshotCanBeSaved), check(NodeCanBeDrained),
 			check(EntryCanBeRemoved), "snapshot", "announce-removal", "drain-load-balancer", "move-leader", "drain-node",

@@ -155,10 +155,10 @@ func (e *ejection) chooseRemaining() {
 // to form their own quorum. Those members only shut down because the survivor tells them that they were removed. That
 // includes a survivor that a second recovery has removed, as long as k0s runs there.
 func (e *ejection) checkPreviousMembers() {
-	s, own := e.state, e.host.View(e.state.Etcd)
+	s, own, works := e.state, e.host.View(e.state.Etcd), e.targetWorks()
 	previous := filter(reachable(s), func(c controller) bool {
 		view := c.View(s.Etcd)
-		isSurvivor := e.targetWorks() && e.r.Member.In(view.Members)
+		isSurvivor := works && e.r.Member.In(view.Members)
 		wasSurvivor := e.host.Starts() && own.IsVoter() && etcd.Member{ID: own.Status.ID}.In(view.Members) &&
 			!etcd.Member{ID: view.Status.ID}.In(own.Members)
 		return c.Starts() && c.HasOtherHistory(s.Etcd) && (isSurvivor || wasSurvivor)

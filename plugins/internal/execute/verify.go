@@ -92,7 +92,7 @@ func (e *Executor) checkMembers(ctx context.Context) (string, error) {
 	return health.Etcd(s, ready...).Summary, errors.Join(errs...)
 }
 
-// describeVoters describes how many voters etcd has, and how many more failures it tolerates.
+// describeVoters returns a summary such as "3 voters; tolerates 1 failure". It takes failed voters into account.
 func describeVoters(s etcd.Strength) string {
 	if s.MayFail() <= 0 {
 		return cli.Count(s.Voters, "voter") + "; can't tolerate a failure"

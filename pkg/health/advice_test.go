@@ -63,7 +63,7 @@ func adviceCases() []adviceCase {
 		{situation{"a controller is lost during a restore", HostDown, func(s healthy) {
 			s.stop(0, 1)
 			s.powerOff(2)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 		}}, manual, manual},
 		{situation{"a worker is lost before it has joined", SSHFailed, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{SSH: &Cause{Kind: Unreachable}}})
@@ -82,7 +82,7 @@ func adviceCases() []adviceCase {
 			s.Workers[0].Server = ""
 		}}, "ha-join", ""},
 		{situation{"HAProxy lacks a server during an update", HAProxyOutdated, func(s healthy) {
-			s.Controllers[0].Updating = true
+			s.Controllers[0].Unfinished.Update = true
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
 		}}, "ha-init", ""},
 		{situation{"HAProxy lacks a server during a reboot", HAProxyOutdated, func(s healthy) {
@@ -102,32 +102,32 @@ func adviceCases() []adviceCase {
 			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
 		}}, "ha-init", ""},
 		{situation{"the controller that a recovery was adding is no longer in the file", Interrupted, func(s healthy) {
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{"192.0.2.9"}}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{"192.0.2.9"}}
 		}}, "ha-init", ""},
 		{situation{"a recovery can't reach the API", Interrupted, func(s healthy) {
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
 		}}, "ha-recover", "ha-init"},
 		{situation{"a lost controller returns during a recovery", MemberRemoved, func(s healthy) {
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
 			s.removeMember(2)
 		}}, "ha-eject", ""},
 		{situation{"the restored controller isn't in the file", MemberUnlisted, func(s healthy) {
-			s.Controllers[0].Checkpoint, s.Controllers[0].Listed = &k0s.Checkpoint{Backup: []byte{1}}, false
+			s.Controllers[0].Unfinished.Checkpoint, s.Controllers[0].Listed = &k0s.Checkpoint{Backup: []byte{1}}, false
 		}}, "ha-join", manual},
 		{situation{"the restored controller waits for one that was reset", Interrupted, func(s healthy) {
 			s.wipe(1)
 			s.wipe(2)
 			s.failEtcd(0)
-			s.Controllers[0].Checkpoint, s.Controllers[0].AwaitsPeers = &k0s.Checkpoint{Backup: []byte{1}}, true
+			s.Controllers[0].Unfinished.Checkpoint, s.Controllers[0].AwaitsPeers = &k0s.Checkpoint{Backup: []byte{1}}, true
 		}}, "ha-recover", ""},
 		{situation{"the restored controller has a new address", Interrupted, func(s healthy) {
 			s.stop(0, 1, 2)
 			s.move(0)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 		}}, "ha-recover", ""},
 		{situation{"the restored controller has a new address, and the others have a quorum", AddressChanged, func(s healthy) {
 			s.move(0)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 		}}, "ha-update", ""},
 		{situation{"a learner has a new address", JoinUnfinished, func(s healthy) {
 			s.move(2)
@@ -173,11 +173,11 @@ func adviceCases() []adviceCase {
 			s.wipe(1)
 			s.wipe(2)
 			s.failEtcd(0)
-			s.Controllers[0].Updating, s.Controllers[0].AwaitsPeers = true, true
+			s.Controllers[0].Unfinished.Update, s.Controllers[0].AwaitsPeers = true, true
 		}}, "ha-update", "ha-recover"},
 		{situation{"the quorum is back after a recovery has stopped a member", Interrupted, func(s healthy) {
 			s.stop(2)
-			s.Controllers[2].Checkpoint = &k0s.Checkpoint{Survivor: s.member(2).ID, Unchanged: true}
+			s.Controllers[2].Unfinished.Checkpoint = &k0s.Checkpoint{Survivor: s.member(2).ID, Unchanged: true}
 		}}, "ha-init", "start"},
 		{situation{"only members that aren't in the file run", MemberUnlisted, func(s healthy) {
 			s.Controllers[0].Stored = new(s.Controllers[0].View(s.Etcd))

@@ -77,10 +77,10 @@ func (d *diagnosis) unfinishedRemoval(name string) Finding {
 }
 
 func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
-	if c.Unfinished() == nil || d.busy() || d.isUnlistedMember(c) {
+	if c.Unfinished.Command() == "" || d.busy() || d.isUnlistedMember(c) {
 		return nil
 	}
-	f := d.interrupted(c.Name, c.Unfinished().Command).detail(logged(c))
+	f := d.interrupted(c.Name, c.Unfinished.Command()).detail(logged(c))
 	if !d.Etcd.HasQuorum() && c.AwaitsPeers {
 		f = f.otherwise(d.command("If the other members are lost for good", "ha-recover"))
 	}
@@ -90,50 +90,39 @@ func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
 // unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
 // steps, such as deleting a syncer that has the key for another cluster's load balancers.
 func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
-	if c.SSH != nil || d.otherCluster(c) != nil || !slices.ContainsFunc(d.Controllers, needsBackup) {
+	if c.SSH != nil || d.otherCluster(c) != nil || !d.anyIn(PhaseRestoring) {
 		return nil
 	}
 	return new(finding(RestoreUnfinished, Problem, c.Name, "a restore hasn't finished on "+theHosts).
 		fix(d.command("To finish it with the same backup", "ha-recover", "--from-backup", "BACKUP")))
 }
 
-func needsBackup(c Controller) bool { return c.Checkpoint.NeedsBackup() }
-
 // unfinishedRecovery explains every controller that doesn't work while a recovery or restore hasn't finished. Their
 // usual fixes could start a second control plane.
 func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
-	var all Record
-	for _, other := range d.Controllers {
-		if r := other.Unfinished(); r != nil && r.Command == "ha-recover" {
-			all = Record{
-				Command: r.Command, Restored: all.Restored || r.Restored, Isolated: all.Isolated || r.Isolated,
-				Joining: all.Joining || r.Joining && d.awaitsJoins(other),
-			}
-		}
-	}
-	if all.Command == "" || c.Unfinished() == nil && c.CA != "" && c.API == nil {
+	if !slices.ContainsFunc(d.Controllers, Controller.Recovers) || c.Unfinished.Command() == "" && c.CA != "" && c.API == nil {
 		return nil
 	}
 	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
-	quorum := d.Etcd.HasQuorum()
+	quorum, restored := d.Etcd.HasQuorum(), d.anyIn(PhaseRestored)
 	lostData := func(c Controller) bool { return c.LostData(d.Etcd) }
 	switch {
 	case quorum && lostData(c) && !c.Isolated(): // nothing can finish until it's replaced
 		return nil
 	case quorum && (d.hasReturned(c) || d.isUnlistedMember(c) || c.joinsWithPreviousAddress()),
-		quorum && all.Restored && d.hasMoved(c):
+		quorum && restored && d.hasMoved(c):
 		return nil
-	case quorum && c.Unfinished() != nil && c.Unfinished().Isolated && c.MemberID == 0:
+	case quorum && c.Unfinished.Phase() == PhaseIsolated && c.MemberID == 0:
 		f = finding(Interrupted, Problem, c.Name, "an interrupted recovery has made %s the only member of its etcd", c.Name)
 		return new(f.detail("The others have their quorum back. If you start k0s there, you have two control planes.").
 			fix(d.replace("To remove it", c)...))
-	case quorum && all.Restored && slices.ContainsFunc(d.Controllers, lostData):
+	case quorum && restored && slices.ContainsFunc(d.Controllers, lostData):
 		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
-	case all.Restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
+	case restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
 		return new(f.fix(d.command("To finish the restore", "ha-init")))
 	case !quorum:
 		return new(f.fix(d.command("To finish it", "ha-recover")))
-	case all.Joining || all.Isolated && d.hasLoneMember():
+	case slices.ContainsFunc(d.Controllers, d.awaitsJoins) || d.anyIn(PhaseIsolated) && d.hasLoneMember():
 		return new(f.fix(d.command("To finish it", "ha-recover")).
 			otherwise(d.command("If that fails, because clients can't reach the API", "ha-init")))
 	}
@@ -147,7 +136,8 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 // ha-recover nor ha-init touches such a controller.
 func (d *diagnosis) hasReturned(c Controller) bool {
 	_, isMember := c.Member(d.Etcd.Members)
-	wasStopped := c.Checkpoint != nil && (c.Checkpoint.Isolated || c.Checkpoint.Unchanged && c.Checkpoint.Survivor != 0)
+	checkpoint := c.Unfinished.Checkpoint
+	wasStopped := checkpoint != nil && (checkpoint.Isolated || checkpoint.Unchanged && checkpoint.Survivor != 0)
 	return c.EtcdData && !isMember && !wasStopped
 }
 
@@ -160,9 +150,9 @@ func (d *diagnosis) isUnlistedMember(c Controller) bool {
 // awaitsJoins reports whether the survivor of a recovery still runs, and the cluster file still has a controller that
 // was joining it. Otherwise, ha-recover has nothing left to do.
 func (d *diagnosis) awaitsJoins(survivor Controller) bool {
-	return survivor.MemberID != 0 && slices.ContainsFunc(d.Controllers, func(c Controller) bool {
-		return c.Listed && slices.Contains(survivor.Checkpoint.Joining, c.Target)
-	})
+	record := survivor.Unfinished
+	isJoining := func(c Controller) bool { return c.Listed && slices.Contains(record.Checkpoint.Joining, c.Target) }
+	return record.Phase() == PhaseJoining && survivor.MemberID != 0 && slices.ContainsFunc(d.Controllers, isJoining)
 }
 
 // cannotStart reports whether starting k0s won't bring a controller's etcd back: it already waits for a quorum, or its

@@ -94,7 +94,7 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 
 // hasDataToRecover reports whether a reachable controller has data that ha-recover can continue with.
 func (d *diagnosis) hasDataToRecover() bool {
-	return slices.ContainsFunc(d.Controllers, d.mayHaveVotersData) && !slices.ContainsFunc(d.Controllers, needsBackup)
+	return slices.ContainsFunc(d.Controllers, d.mayHaveVotersData) && !d.anyIn(PhaseRestoring)
 }
 
 func (d *diagnosis) mayHaveVotersData(c Controller) bool {

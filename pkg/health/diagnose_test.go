@@ -220,7 +220,7 @@ func situations() []situation {
 			s.powerOff(0)
 		}},
 		{"a restore was interrupted", RestoreUnfinished, func(s healthy) {
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 			s.Objects.EtcdMembers[1].DrainedBy = MaintenanceMark // from the backup, like this object
 			s.Objects.EtcdMembers = append(s.Objects.EtcdMembers, kube.EtcdMember{Name: "original", MemberID: "9"})
 			s.wipe(2)
@@ -272,22 +272,22 @@ func situations() []situation {
 		}},
 
 		{"a command is running", CommandRunning, func(s healthy) {
-			s.Controllers[0].LockedBy, s.Controllers[0].Updating = "anna@laptop", true
+			s.Controllers[0].LockedBy, s.Controllers[0].Unfinished.Update = "anna@laptop", true
 			s.eachServer(0, func(server *haproxy.ServerState) { server.Admin = haproxy.Drain })
 		}},
 		{"an interrupted update", Interrupted, func(s healthy) {
 			s.stop(0)
 			s.differ(0)
-			s.Controllers[0].Updating, s.Objects.Interrupted = true, "ha-update"
+			s.Controllers[0].Unfinished.Update, s.Objects.Interrupted = true, "ha-update"
 		}},
 		{"an interrupted removal", Interrupted, func(s healthy) { s.removeMember(1); s.object("cp2").DrainedBy = EjectMark }},
 		{"an interrupted recovery", Interrupted, func(s healthy) {
 			s.stop(0, 1, 2)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Isolated: true}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}},
 		{"an abandoned recovery", Interrupted, func(s healthy) {
 			s.stop(0)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Isolated: true}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}},
 		{"only a Lease is left", Interrupted, func(s healthy) { s.Objects.Interrupted = "ha-init" }},
 		{"a Lease names another program", "", func(s healthy) { s.Objects.Interrupted = "delete nodes --all" }},
@@ -558,7 +558,7 @@ func FuzzDiagnose(f *testing.F) {
 
 func TestOnlyARestoreFinishesTheStepsThatNeedTheBackup(t *testing.T) {
 	s := load(t, "testdata/healthy.json")
-	s.Controllers[0].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
+	s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 	for _, command := range []string{"ha-init", "ha-join", "ha-update", "ha-eject"} {
 		if got := Obstacles(s, command); len(got) != 1 || firstCommand(got[0].Fix) != "ha-recover" {
 			t.Errorf("%s: got %v", command, got)
@@ -568,7 +568,7 @@ func TestOnlyARestoreFinishesTheStepsThatNeedTheBackup(t *testing.T) {
 
 func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {
 	s := healthy{load(t, "testdata/healthy.json")}
-	s.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
+	s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 	s.wipe(2)
 	if got := Obstacles(s.Snapshot, "ha-init"); len(got) != 1 || got[0].ID != DataLost {
 		t.Errorf("got %v", got)

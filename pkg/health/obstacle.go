@@ -54,7 +54,10 @@ func NeedsRepair(s *Snapshot) bool {
 // UnfinishedRestore returns a finding while the cluster's objects are still those in a backup. A new backup would
 // combine them with this cluster's address, so a restore couldn't tell that its syncer is another cluster's.
 func UnfinishedRestore(s *Snapshot) Findings {
-	if !slices.ContainsFunc(s.Controllers, func(c Controller) bool { return needsBackup(c) && c.Checkpoint.Backup != nil }) {
+	hasBackupsData := func(c Controller) bool {
+		return c.Unfinished.Phase() == PhaseRestoring && c.Unfinished.Checkpoint.Backup != nil
+	}
+	if !slices.ContainsFunc(s.Controllers, hasBackupsData) {
 		return nil // a restore that has only stopped k0s leaves the cluster's own data
 	}
 	return controllerFindings(s).With(RestoreUnfinished)

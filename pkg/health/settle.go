@@ -76,7 +76,7 @@ func mayGetQuorum(s *Snapshot, trying []Controller) bool {
 			withData++
 		}
 	}
-	isAlone := func(c Controller) bool { return c.Unfinished() != nil && c.Unfinished().Isolated }
+	isAlone := func(c Controller) bool { return c.Unfinished.Phase() == PhaseIsolated }
 	voters := cmp.Or(etcd.Voters(s.Etcd.Members), withData)
 	return s.Etcd.HasQuorum() || running >= etcd.Quorum(voters) || slices.ContainsFunc(trying, isAlone)
 }

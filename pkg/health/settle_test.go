@@ -50,7 +50,7 @@ func TestUnsettled(t *testing.T) {
 		"a recovery has started it": {func(s healthy) {
 			s.powerOff(1, 2)
 			starts(s, 0)
-			s.Controllers[0].Checkpoint = &k0s.Checkpoint{Isolated: true}
+			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}, startTime},
 	} {
 		s := situation{change: c.change}.snapshot(t)

@@ -76,12 +76,8 @@ type Host struct {
 	Folders          k0s.Folders   `json:",omitzero"` // in its entry
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
-	// HooksPending says that a command has begun to set up the host, but hasn't run its "after" hooks.
-	HooksPending bool `json:",omitempty"`
-	// Updating says that an update hasn't finished, so the host still has its previous settings for a rollback. On
-	// workers, it's only observed for ha-update.
-	Updating bool `json:",omitempty"`
 
+	Unfinished Unfinished `json:",omitzero"`
 	Drift Drift `json:",omitzero"`
 
 	// Only observed for reboots and maintenance.
@@ -105,17 +101,6 @@ type Worker struct {
 
 // Joined reports whether the worker is known to belong to a cluster.
 func (w Worker) Joined() bool { return w.Server != "" }
-
-// Record summarizes what an unfinished command has left on a controller.
-type Record struct {
-	Command string // "ha-update" or "ha-recover"
-
-	// The other fields are for ha-recover.
-	NeedsBackup bool // a restore has steps left that no other command runs
-	Restored    bool // a restore only has the steps of ha-init left
-	Isolated    bool // the controller has become the only member of its etcd
-	Joining     bool // the other controllers were joining this one
-}
 
 // Controller is the state of a controller in the cluster file, or of an etcd member that isn't in it.
 type Controller struct {
@@ -145,8 +130,6 @@ type Controller struct {
 	ExternalAddress string `json:",omitempty"` // in its k0s.yaml
 	VirtualAddress  string `json:",omitempty"` // in its k0s.yaml, for k0s's own load balancing
 	Balances        bool   `json:",omitempty"` // that load balancing is enabled
-
-	Checkpoint *k0s.Checkpoint `json:",omitempty"` // of a recovery, restore or move that hasn't finished
 
 	// Restarted is when this command has restarted k0s there, on this machine's clock. It's only set for plans.
 	Restarted time.Time `json:",omitzero"`
@@ -180,7 +163,8 @@ func (c Controller) HasJoined() bool { return c.CA != "" && c.EtcdData && !c.Tok
 // Isolated reports whether an interrupted recovery has made the controller the only member of its etcd. If k0s starts
 // there, there may be two control planes.
 func (c Controller) Isolated() bool {
-	return c.Checkpoint != nil && c.Checkpoint.Isolated && c.Checkpoint.Unchanged
+	checkpoint := c.Unfinished.Checkpoint
+	return checkpoint != nil && checkpoint.Isolated && checkpoint.Unchanged
 }
 
 // Member returns the controller's etcd member. If the controller has moved, the member has another address.
@@ -222,8 +206,8 @@ func (c Controller) MovedFrom(member etcd.Member) netip.Addr {
 	if !slices.Contains(c.Addresses, c.PeerAddress) { // otherwise, it's a wrong setting like any other
 		candidates = append(candidates, c.PeerAddress.String())
 	}
-	if c.Checkpoint != nil {
-		candidates = append(candidates, c.Checkpoint.MovedFrom)
+	if c.Unfinished.Checkpoint != nil {
+		candidates = append(candidates, c.Unfinished.Checkpoint.MovedFrom)
 	}
 	for _, text := range candidates {
 		if from, err := ipaddr.Parse(text); err == nil && from.Unmap() != c.Address {
@@ -231,23 +215,6 @@ func (c Controller) MovedFrom(member etcd.Member) netip.Addr {
 		}
 	}
 	return netip.Addr{}
-}
-
-// Unfinished returns the command that hasn't finished on the controller, or nil.
-func (c Controller) Unfinished() *Record {
-	switch checkpoint := c.Checkpoint; {
-	case checkpoint.NeedsBackup():
-		return &Record{Command: "ha-recover", NeedsBackup: true}
-	case checkpoint != nil && checkpoint.Backup != nil:
-		return &Record{Command: "ha-recover", Restored: true}
-	case checkpoint != nil && checkpoint.MovedFrom != "":
-		return &Record{Command: "ha-update"}
-	case checkpoint != nil && (checkpoint.Unchanged || checkpoint.Isolated || len(checkpoint.Joining) > 0):
-		return &Record{Command: "ha-recover", Isolated: checkpoint.Isolated, Joining: len(checkpoint.Joining) > 0}
-	case c.Updating:
-		return &Record{Command: "ha-update"}
-	}
-	return nil
 }
 
 // LogCommand returns the command that shows k0s's log on the controller.

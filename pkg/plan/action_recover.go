@@ -36,7 +36,7 @@ func (a StopControllers) effect(p prediction) {
 		c.Disabled = c.Installed() && c.ID != a.StaysEnabled.ID
 		if checkpoint := a.Checkpoints[c.ID]; c.EtcdData {
 			checkpoint.Unchanged = true
-			c.Checkpoint = &checkpoint
+			c.Unfinished.Checkpoint = &checkpoint
 		}
 	})
 }
@@ -88,7 +88,7 @@ func (a ForceNewCluster) LostMayHaveQuorum() bool {
 func (a ForceNewCluster) effect(p prediction) {
 	a.Checkpoint.Unchanged = true
 	p.eachController(a.Hosts, func(c *controller) {
-		c.Stored, c.Checkpoint = &etcd.View{Status: etcd.Status{ID: a.Checkpoint.Member}}, &a.Checkpoint
+		c.Stored, c.Unfinished.Checkpoint = &etcd.View{Status: etcd.Status{ID: a.Checkpoint.Member}}, &a.Checkpoint
 		p.makeOnlyMember(c)
 	})
 }
@@ -156,7 +156,7 @@ func (a MoveDataAside) effect(p prediction) {
 			p.stop(c)
 		}
 		dropData(c)
-		c.Updating = false
+		c.Unfinished.Update = false
 	})
 }
 
@@ -176,7 +176,8 @@ func (a ResetControllers) effect(p prediction) { p.eachController(a.Hosts, p.res
 func (p prediction) reset(c *controller) {
 	p.stop(c)
 	h := c.Host
-	h.Service, h.Disabled, h.Bypasses, h.Updating = "absent", false, false, false
+	h.Service, h.Disabled, h.Bypasses = "absent", false, false
+	h.Unfinished = health.Unfinished{Hooks: h.Unfinished.Hooks} // a reset leaves their marker alone
 	*c = controller{Host: h, Listed: c.Listed, Address: c.Address, Zone: c.Zone, Unused: true}
 }
 
@@ -205,7 +206,7 @@ func (a WriteCheckpoint) Describe() Description {
 }
 
 func (a WriteCheckpoint) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Checkpoint = &a.Checkpoint })
+	p.eachController(a.Hosts, func(c *controller) { c.Unfinished.Checkpoint = &a.Checkpoint })
 }
 
 // DeleteCheckpoints ends a recovery or restore. It also lets k0s start at boot again.
@@ -217,7 +218,7 @@ func (a DeleteCheckpoints) Describe() Description {
 }
 
 func (a DeleteCheckpoints) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Checkpoint, c.Disabled = nil, false })
+	p.eachController(a.Hosts, func(c *controller) { c.Unfinished.Checkpoint, c.Disabled = nil, false })
 }
 
 // StageVersion copies the backup's k0s version to hosts that have another one. They don't use it yet.
@@ -277,7 +278,7 @@ func (a RestoreData) Describe() Description {
 
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
-		c.CA, c.Checkpoint, c.PeerAddress, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, c.Address, false
+		c.CA, c.Unfinished.Checkpoint, c.PeerAddress, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, c.Address, false
 		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)

@@ -57,7 +57,7 @@ func (a BeginMove) Describe() Description {
 func (a BeginMove) effect(p prediction) {
 	for _, v := range a.Moves {
 		p.eachController([]Host{v.Host}, func(c *controller) {
-			c.Checkpoint = &k0s.Checkpoint{Cluster: c.CA, Began: p.Taken, MovedFrom: v.From.String()}
+			c.Unfinished.Checkpoint = &k0s.Checkpoint{Cluster: c.CA, Began: p.Taken, MovedFrom: v.From.String()}
 		})
 	}
 }
@@ -139,7 +139,7 @@ func (a FinishMove) Describe() Description {
 }
 
 func (a FinishMove) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Checkpoint = nil })
+	p.eachController(a.Hosts, func(c *controller) { c.Unfinished.Checkpoint = nil })
 }
 
 // RaiseQuota restarts the members of a full etcd with the quota in the cluster file.

@@ -21,7 +21,7 @@ func (a PrepareHosts) Describe() Description {
 
 // The state doesn't say which hosts have hooks, so the effect assumes that all do.
 func (a PrepareHosts) effect(p prediction) {
-	p.eachHost(a.Hosts, func(h *health.Host) { h.HooksPending = true })
+	p.eachHost(a.Hosts, func(h *health.Host) { h.Unfinished.Hooks = true })
 }
 
 // CopyFiles gives controllers the files that their k0s.yaml names, from the members.
@@ -48,15 +48,15 @@ func (a RunHooks) Describe() Description {
 
 func (a RunHooks) effect(p prediction) {
 	if a.When == "after" {
-		p.eachHost(a.Hosts, func(h *health.Host) { h.HooksPending = false })
+		p.eachHost(a.Hosts, func(h *health.Host) { h.Unfinished.Hooks = false })
 	}
 }
 
 // afterHooks runs the "after" hooks on the new hosts, and on those that an earlier stage or run has set up.
 func afterHooks(controllers []controller, workers []worker) RunHooks {
 	return RunHooks{When: "after", On: on(
-		filter(controllers, func(c controller) bool { return isNew(c) || c.HooksPending }),
-		filter(workers, func(w worker) bool { return isNewWorker(w) || w.HooksPending })...)}
+		filter(controllers, func(c controller) bool { return isNew(c) || c.Unfinished.Hooks }),
+		filter(workers, func(w worker) bool { return isNewWorker(w) || w.Unfinished.Hooks })...)}
 }
 
 // InstallK0s installs the k0s binary on new hosts.

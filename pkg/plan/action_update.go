@@ -133,7 +133,7 @@ func (a MarkWorkers) Describe() Description {
 }
 
 func (a MarkWorkers) effect(p prediction) {
-	p.eachWorker(a.Hosts, func(w *worker) { w.Updating, w.Drift.Changes = true, []string{"finish the update"} })
+	p.eachWorker(a.Hosts, func(w *worker) { w.Unfinished.Update, w.Drift.Changes = true, []string{"finish the update"} })
 }
 
 func clusterConfig() Host { return Host{ID: "ClusterConfig", Name: "the ClusterConfig object"} }
@@ -177,7 +177,7 @@ func applySettings(h *health.Host) {
 	if _, err := k0s.ParseVersion(d.Upgrade); err == nil { // the version of a local binary isn't known yet
 		h.Version, d.Version = d.Upgrade, d.Upgrade
 	}
-	d.Changes, d.Repairable, d.WorkerConfig, d.QuotaDiffers, h.Updating = nil, false, false, false, false
+	d.Changes, d.Repairable, d.WorkerConfig, d.QuotaDiffers, h.Unfinished.Update = nil, false, false, false, false
 	d.Upgrade, d.PreviousVersion = "", ""
 }
 

@@ -288,6 +288,6 @@ func isReady(c controller, members []etcd.Member) bool {
 }
 
 func lacksFiles(c controller) bool    { return !c.HasJoined() }
-func hasCheckpoint(c controller) bool { return c.Checkpoint != nil }
+func hasCheckpoint(c controller) bool { return c.Unfinished.Checkpoint != nil }
 func isNewWorker(w worker) bool       { return !w.Joined() }
 func needsStart(w worker) bool        { return !w.Joined() || w.Service != "active" }

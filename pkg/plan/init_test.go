@@ -34,7 +34,7 @@ func initCases() goalCases {
 			"!repair-kubernetes-default", "!affects",
 		}},
 		"healthy":        {3, 0, nil, []string{"repair-kubernetes-default", "!start-first", "!join", "!hooks-after", "!affects"}},
-		"pending hooks":  {3, 0, func(d draft) { d.cp(2).HooksPending = true }, []string{"hooks-after(cp2)", "!hooks-before"}},
+		"pending hooks":  {3, 0, func(d draft) { d.cp(2).Unfinished.Hooks = true }, []string{"hooks-after(cp2)", "!hooks-before"}},
 		"one controller": {1, 2, nil, []string{"copy-files(cp2 cp3)", "join(cp2 cp3)", "!start-first"}},
 		"all are stopped": {3, 0, func(d draft) { d.stop(1, 2, 3) },
 			[]string{"start-first(cp1 cp2 cp3)", "await-api", "!stage 2", "!" + string(NoDataWasMovedAside)}},

@@ -58,7 +58,7 @@ func joinCases() goalCases {
 			d.crash(2)
 			d.renumber(2)
 		}, []string{"refuse", "ha-eject cp2"}},
-		"a recovery has isolated a controller": {3, 0, func(d draft) { d.halt(3, 3); d.cp(3).Checkpoint.Isolated = true },
+		"a recovery has isolated a controller": {3, 0, func(d draft) { d.halt(3, 3); d.cp(3).Unfinished.Checkpoint.Isolated = true },
 			[]string{"refuse", "ha-recover"}},
 
 		"its previous member was out of service": {1, 1, func(d draft) {

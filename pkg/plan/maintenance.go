@@ -44,7 +44,7 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 	if stage.Scope.Members == nil {
 		server, err := servers.withRole(ControllerRole).Find(g.Host)
 		// During a recovery, starting k0s on any controller could create a second control plane.
-		recovers := slices.ContainsFunc(reachable(s), func(c controller) bool { return isUnfinished(c, "ha-recover") })
+		recovers := slices.ContainsFunc(reachable(s), controller.Recovers)
 		// Without etcd's data, k0s would create an empty cluster.
 		hasData := slices.ContainsFunc(reachable(s), func(c controller) bool { return c.ID == server.ID && c.EtcdData })
 		if err != nil || !hasData || recovers {

@@ -57,10 +57,10 @@ func (p prediction) changeObjects(change func(*health.Objects)) {
 
 // changeCheckpoint changes a copy of a controller's checkpoint.
 func changeCheckpoint(c *controller, change func(*k0s.Checkpoint)) {
-	if c.Checkpoint != nil {
-		checkpoint := *c.Checkpoint
+	if c.Unfinished.Checkpoint != nil {
+		checkpoint := *c.Unfinished.Checkpoint
 		change(&checkpoint)
-		c.Checkpoint = &checkpoint
+		c.Unfinished.Checkpoint = &checkpoint
 	}
 }
 
@@ -184,7 +184,7 @@ func (p prediction) elect() {
 }
 
 // dropData takes etcd's data from a stopped controller, with the checkpoint in it.
-func dropData(c *controller) { c.EtcdData, c.Stored, c.Checkpoint = false, nil, nil }
+func dropData(c *controller) { c.EtcdData, c.Stored, c.Unfinished.Checkpoint = false, nil, nil }
 
 // Differences compares a predicted state with an observed one, in everything that effects predict. Tests use it to show
 // that the effects are right. It leaves out hosts that are unreachable in either state.
@@ -211,8 +211,8 @@ func summarize(s *health.Snapshot) map[string]string {
 		texts["etcd"] += fmt.Sprint(" voters=", voters)
 	}
 	for _, c := range reachable(s) {
-		texts[c.ID] = fmt.Sprintf("CA=%t data=%t installed=%t started=%t serving=%t unfinished=%+v",
-			hasCA(c), c.EtcdData, c.Installed(), c.Starts(), c.Serving(), c.Unfinished())
+		texts[c.ID] = fmt.Sprintf("CA=%t data=%t installed=%t started=%t serving=%t unfinished=%s",
+			hasCA(c), c.EtcdData, c.Installed(), c.Starts(), c.Serving(), c.Unfinished.Phase())
 	}
 	for _, w := range filter(s.Workers, func(w worker) bool { return w.SSH == nil }) {
 		texts[w.ID] = fmt.Sprintf("joined=%t started=%t bypasses=%t", w.Joined(), w.Starts(), w.Bypasses)

@@ -86,7 +86,7 @@ func TestReboot(t *testing.T) {
 			"refuse: cp2"),
 		"another command has marked a host": withServers(func(d draft) { d.markAs("cp2", "kubectl ha-eject") },
 			"incomplete:", "cp2", "reboot-controllers(cp3 cp1)"),
-		"an update is unfinished": withServers(func(d draft) { d.cp(2).Updating = true }, "refuse:", "cp2"),
+		"an update is unfinished": withServers(func(d draft) { d.cp(2).Unfinished.Update = true }, "refuse:", "cp2"),
 		"the manifests differ":    withServers(draft.splitManifests, "refuse:", "app/own.yaml"),
 		"no boot ID":              withServers(func(d draft) { d.cp(2).BootID = "" }, "refuse: cp2"),
 		"a member isn't in the file": withServers(func(d draft) { d.cp(3).Listed = false },
@@ -210,7 +210,7 @@ func TestMaintenance(t *testing.T) {
 		"it has lost its data": withServers(func(d draft) { inMaintenance("cp1")(d); dropData(d.cp(1)) },
 			"incomplete: cp1", "data is missing", "unmark", "!put-back"),
 		"the API needs it": single(func(draft) {}, "start-first(cp1)", "await-api"),
-		"during a recovery": single(func(d draft) { d.cp(1).Checkpoint = &k0s.Checkpoint{Unchanged: true} },
+		"during a recovery": single(func(d draft) { d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Unchanged: true} },
 			"refuse:", "!start-first"),
 		"its data is missing": single(func(d draft) { dropData(d.cp(1)) }, "refuse:", "!start-first"),
 	}.run(t, EndMaintenance{Host: "cp1"})

@@ -45,7 +45,7 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	if err != nil {
 		return refuse(err)
 	}
-	if c := r.survivor.Checkpoint; c.NeedsBackup() && c.Backup != nil { // a recovery would skip the rest of the restore
+	if c := r.survivor.Unfinished.Checkpoint; c.NeedsBackup() && c.Backup != nil { // a recovery would skip its steps
 		return refuse(fmt.Errorf("a restore hasn't finished on %s: to finish it with the same backup, run `%s`",
 			r.survivor.Name, s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP")))
 	}

@@ -30,7 +30,7 @@ func (d draft) renumber(n int) {
 func (d draft) halt(n, survivor int) {
 	d.stop(n)
 	c := d.cp(n)
-	c.Checkpoint = &k0s.Checkpoint{
+	c.Unfinished.Checkpoint = &k0s.Checkpoint{
 		EtcdCluster: 1, Member: c.Stored.Status.ID, Index: c.Stored.Status.Index, Members: c.Stored.Members,
 		Survivor: draftMember(survivor).ID, Unchanged: true,
 	}
@@ -39,7 +39,7 @@ func (d draft) halt(n, survivor int) {
 // form makes a running controller the only member of its etcd, like a recovery that's interrupted right afterwards.
 func (d draft) form(n int) {
 	id := draftMember(n).ID
-	d.cp(n).Checkpoint = &k0s.Checkpoint{Member: id, Survivor: id, Isolated: true, Members: d.Etcd.Views[id].Members}
+	d.cp(n).Unfinished.Checkpoint = &k0s.Checkpoint{Member: id, Survivor: id, Isolated: true, Members: d.Etcd.Views[id].Members}
 	d.changeView(func(v *etcd.View) { v.Members = []etcd.Member{draftMember(n)} }, n)
 }
 
@@ -69,7 +69,7 @@ func survivorCases() goalCases {
 		"a restore hasn't finished": {1, 0, func(d draft) {
 			d.reboot(1)
 			d.moveTo(1, "10.10.9.9")
-			d.cp(1).Checkpoint = &k0s.Checkpoint{Restoring: true, Backup: []byte{1}, Unchanged: true}
+			d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Backup: []byte{1}, Unchanged: true}
 		}, refusal("--from-backup")},
 		"only a removed member is left": {2, 0, func(d draft) {
 			d.reboot(2)
@@ -98,28 +98,28 @@ func survivorCases() goalCases {
 		"enough members have returned": {3, 0, func(d draft) { d.halt(1, 1); d.powerOff(3) }, refusal("k0s is stopped on cp1.")},
 		"too late for them to return": {3, 0, func(d draft) {
 			d.halt(2, 2)
-			d.cp(2).Checkpoint.Isolated = true
+			d.cp(2).Unfinished.Checkpoint.Isolated = true
 			d.powerOff(3)
 		}, survivor("cp2")},
 		"the survivor has run since": {3, 0, func(d draft) {
 			d.halt(1, 1)
-			d.cp(1).Checkpoint.Unchanged = false
+			d.cp(1).Unfinished.Checkpoint.Unchanged = false
 			d.powerOff(3)
 		}, refusal("k0s is stopped on cp1.")},
 		"the survivor is lost": {5, 0, func(d draft) { d.halt(1, 2); d.powerOff(2, 3, 4, 5) }, refusal("k0s is stopped on cp1.")},
 		"the survivor doesn't start": {5, 0, func(d draft) {
 			d.halt(1, 2)
 			d.halt(2, 2)
-			d.cp(2).Service, d.cp(2).Checkpoint.Unchanged = "active", false
+			d.cp(2).Service, d.cp(2).Unfinished.Checkpoint.Unchanged = "active", false
 			d.powerOff(3, 4, 5)
 		}, refusal("etcd doesn't start on cp2")},
 		"an old checkpoint says survivor": {5, 0, func(d draft) {
-			d.cp(1).Checkpoint = &k0s.Checkpoint{Member: draftMember(1).ID, Survivor: draftMember(1).ID, Index: 999}
+			d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Member: draftMember(1).ID, Survivor: draftMember(1).ID, Index: 999}
 			d.setIndex(2, 101)
 			d.powerOff(3, 4, 5)
 		}, survivor("cp2")},
 		"an old checkpoint says excluded": {3, 0, func(d draft) {
-			d.cp(1).Checkpoint = &k0s.Checkpoint{Survivor: draftMember(2).ID}
+			d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Survivor: draftMember(2).ID}
 			d.powerOff(2, 3)
 		}, survivor("cp1")},
 		"data from before a restore": {5, 0, func(d draft) {
@@ -128,7 +128,7 @@ func survivorCases() goalCases {
 		}, refusal(otherHistory)},
 		"halted since before a restore": {5, 0, func(d draft) {
 			d.halt(1, 1)
-			d.cp(1).Checkpoint.EtcdCluster++
+			d.cp(1).Unfinished.Checkpoint.EtcdCluster++
 			d.powerOff(3, 4, 5)
 		}, refusal(otherHistory)},
 		"data from before a recovery": {5, 0, func(d draft) {
@@ -177,7 +177,7 @@ func recoverCases() goalCases {
 		"another cluster": {3, 0, func(d draft) { d.cp(3).CA = "other" }, []string{"refuse: cp3: it belongs to a different"}},
 		"the survivor of an earlier recovery is back": {2, 0, func(d draft) {
 			d.halt(1, 1)
-			d.cp(1).Checkpoint.Isolated = true
+			d.cp(1).Unfinished.Checkpoint.Isolated = true
 			d.form(2)
 		}, []string{"incomplete: ", "ha-eject cp1", "delete-checkpoints(cp2)", "!reset"}},
 		"one survivor": {3, 0, func(d draft) { d.powerOff(2, 3) }, []string{
@@ -207,12 +207,12 @@ func recoverCases() goalCases {
 			[]string{"delete-objects", "!keep-data", "!reset", "!join"}},
 		"others have joined since": {3, 0, func(d draft) {
 			d.form(1)
-			d.changeView(func(v *etcd.View) { v.Members = d.cp(1).Checkpoint.Members }, 1)
+			d.changeView(func(v *etcd.View) { v.Members = d.cp(1).Unfinished.Checkpoint.Members }, 1)
 		}, []string{"nothing"}},
-		"the checkpoint is about another member": {3, 0, func(d draft) { d.powerOff(2, 3); d.form(1); d.cp(1).Checkpoint.Member++ },
+		"the checkpoint is about another member": {3, 0, func(d draft) { d.powerOff(2, 3); d.form(1); d.cp(1).Unfinished.Checkpoint.Member++ },
 			[]string{"nothing"}},
 		"the quorum has returned": {3, 0, func(d draft) { d.halt(1, 1) }, []string{"nothing"}},
-		"it has returned too late": {3, 0, func(d draft) { d.halt(1, 1); d.cp(1).Checkpoint.Isolated = true },
+		"it has returned too late": {3, 0, func(d draft) { d.halt(1, 1); d.cp(1).Unfinished.Checkpoint.Isolated = true },
 			[]string{"refuse", "ha-eject", "cp1"}},
 		"two control planes": {3, 0, func(d draft) { d.form(1) }, []string{"refuse", "a quorum of their own on cp2"}},
 		"the connection to a reset host is lost": {5, 0, func(d draft) {

@@ -188,7 +188,7 @@ func checkQuota(s etcd.State, quota int64) error {
 // couldn't, because it only restarts a controller while all others work. Without --restart, this leaves out the
 // controllers that already have these settings.
 func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
-	if slices.ContainsFunc(s.Controllers, func(c controller) bool { return c.Unfinished() != nil }) {
+	if slices.ContainsFunc(s.Controllers, func(c controller) bool { return c.Unfinished.Command() != "" }) {
 		return // the unfinished command, or the file's settings that it used, may have caused the failures
 	}
 	failed := withFinding(s, health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing)
@@ -210,7 +210,7 @@ func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
 // tolerate a failure. The update then repeats its work.
 func (g Update) reviveAPI(s *health.Snapshot, stage *Stage) {
 	interrupted := filter(reachable(s), func(c controller) bool {
-		return isUnfinished(c, "ha-update") && !hasRestarted(c, g.Began)
+		return c.Unfinished.Command() == "ha-update" && !hasRestarted(c, g.Began)
 	})
 	if len(interrupted) > 0 && !chooseSeed(s, reachable(s)).Serving() {
 		stage.refuse(obstacles(s, "ha-update")...)

@@ -63,9 +63,9 @@ func TestResetChoosesTheBackup(t *testing.T) {
 		empty    = withoutControllers(running)
 		restored = After(running)
 	)
-	restored.Controllers[0].Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restoring: true}
+	restored.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restoring: true}
 	abandoned := stoppedOn(running, 2)
-	abandoned.Controllers[2].Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
+	abandoned.Controllers[2].Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
 	stopping.Controllers[0].Service = "deactivating"
 	diverged := stoppedOn(running, 0)
 	alone := *diverged.Controllers[0].Stored

@@ -42,7 +42,7 @@ func (g Restore) next(s *health.Snapshot) Stage {
 	switch seed, restored := g.restoredOn(s); {
 	case !restored:
 		return g.replaceData(s)
-	case seed.Checkpoint.Restoring:
+	case seed.Unfinished.Checkpoint.Restoring:
 		return g.serveData(s, seed)
 	default:
 		return g.setUpOthers(s, seed)
@@ -122,7 +122,7 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	outOfService := filter(s.Workers, func(w worker) bool { // one may have been stopped since the first stage
 		return HostOf(w.Host).In(stage.Scope.Ignored) || isStopped(w)
 	})
-	checkpoint := *seed.Checkpoint
+	checkpoint := *seed.Unfinished.Checkpoint
 	checkpoint.Restoring, checkpoint.Restored, checkpoint.Unchanged = false, g.Began, false
 
 	stage.add(RestoreFiles{On: on(controllers)})
@@ -145,11 +145,12 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
 	var left Stage
 	for _, w := range s.Workers {
+		wasOut := slices.Contains(seed.Unfinished.Checkpoint.OutOfService, w.Target)
 		switch _, hasNode := s.NodeOf(w.Host); {
-		case s.Objects.Unknown != nil && slices.Contains(seed.Checkpoint.OutOfService, w.Target): // its mark is unreadable
+		case s.Objects.Unknown != nil && wasOut: // its mark is unreadable
 			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))
 		case hasNode || s.Objects.Unknown != nil:
-		case isStopped(w) || slices.Contains(seed.Checkpoint.OutOfService, w.Target):
+		case isStopped(w) || wasOut:
 			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))
 			left.warn(fmt.Sprintf("%s is out of service, but the backup has no Node to mark: `%s` would start k0s there",
 				w.ID, s.Selection.Suggest("kubectl ha-init")))
@@ -181,8 +182,9 @@ const resumeWithin = time.Hour
 func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
 	withData, restored := filter(reachable(s), hasData), s.Identity().OfBackup(g.Backup.CA)
 	i := slices.IndexFunc(withData, func(c controller) bool {
-		return c.Checkpoint != nil && restored.HasCA(c.CA) && bytes.Equal(c.Checkpoint.Backup, g.Backup.Snapshot) &&
-			(c.Checkpoint.Restoring || g.Began.Sub(c.Checkpoint.Restored).Abs() < resumeWithin)
+		checkpoint := c.Unfinished.Checkpoint
+		return checkpoint != nil && restored.HasCA(c.CA) && bytes.Equal(checkpoint.Backup, g.Backup.Snapshot) &&
+			(checkpoint.Restoring || g.Began.Sub(checkpoint.Restored).Abs() < resumeWithin)
 	})
 	// The others can only have joined a controller that runs. If someone has started k0s on them instead, each has
 	// created an empty etcd cluster.
@@ -203,9 +205,10 @@ func hasMoved(c controller) bool { return c.Stored != nil && movedFrom(c, *c.Sto
 // them alone. It refuses if a controller or load balancer is out of service, because the restore would start it.
 func (stage *Stage) findOutOfService(s *health.Snapshot) (addresses []string) {
 	isOut := s.WorkerOutOfService
-	interrupted := filter(reachable(s), func(c controller) bool { return c.Checkpoint.NeedsBackup() })
+	interrupted := filter(reachable(s), func(c controller) bool { return c.Unfinished.Checkpoint.NeedsBackup() })
 	if len(interrupted) > 0 { // the marks in the cluster may be the backup's
-		isOut = func(w worker) bool { return slices.Contains(interrupted[0].Checkpoint.OutOfService, w.Target) }
+		saved := interrupted[0].Unfinished.Checkpoint.OutOfService
+		isOut = func(w worker) bool { return slices.Contains(saved, w.Target) }
 	} else {
 		stage.refuse(append(health.InMaintenance(s).Errors(), balancersOutOfService(s)...)...)
 	}

@@ -18,8 +18,8 @@ var restoreGoal = Restore{
 
 // markRestored gives cp1 the checkpoint of a restore that only has its last stage left.
 func (d draft) markRestored(ago time.Duration) *k0s.Checkpoint {
-	d.cp(1).Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restored: restoreGoal.Began.Add(-ago)}
-	return d.cp(1).Checkpoint
+	d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}, Restored: restoreGoal.Began.Add(-ago)}
+	return d.cp(1).Unfinished.Checkpoint
 }
 
 func restoreCases() goalCases {
@@ -116,7 +116,7 @@ func restoreCases() goalCases {
 		"a worker stays out of service while the restored API is down": {1, 0, func(d draft) {
 			d.markRestored(0).OutOfService = []string{d.Workers[0].Target}
 			d.stop(1)
-			d.cp(1).HooksPending, d.Workers[0].HooksPending = true, true
+			d.cp(1).Unfinished.Hooks, d.Workers[0].Unfinished.Hooks = true, true
 		}, []string{"ignored(w1)", "hooks-after(cp1)"}},
 	}
 }

@@ -70,11 +70,6 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	return stage, voters
 }
 
-// isUnfinished reports whether a command, such as "ha-update", has left its work on the controller.
-func isUnfinished(c controller, command string) bool {
-	return c.Unfinished() != nil && c.Unfinished().Command == command
-}
-
 // batchSize returns how many of the workers may be interrupted at the same time.
 func batchSize(workers int) int { return max(1, workers/10) }
 

@@ -197,8 +197,10 @@ func (all Servers) risk() Risk {
 func TakeOutStage(s *health.Snapshot) Stage {
 	obstacles := health.Obstacles(s, "ha-update").Errors()
 	stage, voters := rolloutStage(s, obstacles)
-	for _, c := range filter(voters, func(c controller) bool { return c.Unfinished() != nil && len(obstacles) == 0 }) {
-		stage.refuse(fmt.Errorf("kubectl %s hasn't finished on %s: run it again first", c.Unfinished().Command, c.Name))
+	for _, c := range voters {
+		if command := c.Unfinished.Command(); command != "" && len(obstacles) == 0 {
+			stage.refuse(fmt.Errorf("kubectl %s hasn't finished on %s: run it again first", command, c.Name))
+		}
 	}
 	return stage
 }

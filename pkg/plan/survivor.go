@@ -81,10 +81,10 @@ func onlyHasFiles(c controller) bool {
 
 // progress returns the checkpoint of an interrupted recovery, or the zero value.
 func (c Candidate) progress() k0s.Checkpoint {
-	if c.Checkpoint == nil || c.Checkpoint.Backup != nil {
+	if c.Unfinished.Checkpoint == nil || c.Unfinished.Checkpoint.Backup != nil {
 		return k0s.Checkpoint{}
 	}
-	return *c.Checkpoint
+	return *c.Unfinished.Checkpoint
 }
 
 // member returns the ID of the candidate's etcd member, or 0 if that's unknown.

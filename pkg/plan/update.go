@@ -42,7 +42,7 @@ func (g Update) next(s *health.Snapshot) Stage {
 func diffsOf(s *health.Snapshot) []Diff {
 	diffs := []Diff{{Subject: clusterConfig(), Changes: s.Drift.Changes}}
 	add := func(h health.Host) {
-		diffs = append(diffs, Diff{HostOf(h), slices.Concat(h.Drift.Changes, h.Drift.NodeChanges), h.Updating})
+		diffs = append(diffs, Diff{HostOf(h), slices.Concat(h.Drift.Changes, h.Drift.NodeChanges), h.Unfinished.Update})
 	}
 	for _, c := range s.Controllers {
 		add(c.Host)
@@ -127,7 +127,7 @@ func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
 			skip(&stage.Scope.Ignored, w.ID+": `kubectl ha-init` hasn't added it yet")
 		case w.Drift.Unknown != nil:
 			stage.refuse(w.Drift.Unknown.Err())
-		case !w.Starts() && !w.Updating: // someone may be working on the host
+		case !w.Starts() && !w.Unfinished.Update: // someone may be working on the host
 			skip(&stage.Scope.Tolerated, w.ID+": k0s isn't running")
 		case w.Drift.BadVersion != nil:
 			skip(&stage.Scope.Ignored, w.Drift.BadVersion.Text)
@@ -147,7 +147,7 @@ func inUpdateOrder(s *health.Snapshot, controllers []controller) []controller {
 		switch {
 		case c.K0sLeader: // it works, even if its update was interrupted
 			return 4
-		case c.Updating:
+		case c.Unfinished.Update:
 			return 0
 		case !c.Running:
 			return 1
@@ -224,7 +224,7 @@ func objectDiffers(s *health.Snapshot) bool { return len(s.Drift.Changes) > 0 }
 // the backup that undoes the upgrade.
 func beginsUpgrade(voters []controller) bool {
 	return len(voters) > 0 && !slices.ContainsFunc(voters, func(c controller) bool {
-		return !upgrades(c.Drift) || c.Updating && !k0s.SameVersion(c.Drift.PreviousVersion, c.Drift.Version)
+		return !upgrades(c.Drift) || c.Unfinished.Update && !k0s.SameVersion(c.Drift.PreviousVersion, c.Drift.Version)
 	})
 }
 

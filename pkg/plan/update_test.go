@@ -91,10 +91,10 @@ func updateCases() goalCases {
 			"stage-k0s(cp1 cp2 cp3 w1)", "save-backup", "update-controllers", "update-workers(w1)", "affects(w1)", "affects(w1)"),
 		"the upgrade has begun": withDrift(both(draft.changeVersion, func(d draft) { applySettings(&d.cp(2).Host) }),
 			"stage-k0s(cp1 cp3 w1)", "!save-backup"),
-		"the upgrade was interrupted": withDrift(both(draft.changeVersion, func(d draft) { d.cp(2).Updating = true }),
+		"the upgrade was interrupted": withDrift(both(draft.changeVersion, func(d draft) { d.cp(2).Unfinished.Update = true }),
 			"!save-backup"),
 		"broken controllers come first": withDrift(both(draft.changeSettings, func(d draft) {
-			d.cp(1).Updating, d.cp(3).Running = true, false
+			d.cp(1).Unfinished.Update, d.cp(3).Running = true, false
 		}), "update-controllers(cp1 cp3 cp2)"),
 		"k0s's leader comes last": withDrift(both(draft.changeSettings, func(d draft) { d.cp(2).K0sLeader = true }),
 			"update-controllers(cp3 cp1 cp2)"),
@@ -109,7 +109,7 @@ func updateCases() goalCases {
 		"a worker is stopped": withDrift(both(draft.changeSettings, func(d draft) { d.Workers[0].Service = "inactive" }),
 			"tolerated(w1)", "!update-workers"),
 		"a worker was stopped by an update": withDrift(both(draft.changeSettings, func(d draft) {
-			d.Workers[0].Service, d.Workers[0].Updating = "inactive", true
+			d.Workers[0].Service, d.Workers[0].Unfinished.Update = "inactive", true
 		}), "update-workers(w1)"),
 		"a worker is in maintenance": withDrift(both(draft.changeSettings, func(d draft) { d.markAs("w1", health.MaintenanceMark) }),
 			"ignored(w1)", "!update-workers"),
@@ -135,7 +135,7 @@ func updateCases() goalCases {
 		"the quota is too small": withDrift(func(d draft) { d.fillEtcd(64 << 20) }, "refuse:", "quota-backend-bytes"),
 		"no repair starts an isolated member": withDrift(func(d draft) {
 			d.fillEtcd(128 << 20)
-			d.cp(1).Checkpoint = &k0s.Checkpoint{Isolated: true, Unchanged: true}
+			d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true, Unchanged: true}
 		}, "refuse:", "ha-recover", "!raise-quota"),
 		"failed controllers with other settings": withDrift(both(draft.changeSettings, func(d draft) {
 			d.crash(3)
@@ -145,11 +145,11 @@ func updateCases() goalCases {
 			"!restart-failed"),
 		"a failed controller during an update": withDrift(both(draft.changeSettings, func(d draft) {
 			d.failAPI(2)
-			d.cp(3).Updating = true
+			d.cp(3).Unfinished.Update = true
 		}), "!restart-failed"),
 		"the API is down after an interruption": withDrift(both(draft.changeSettings, func(d draft) {
 			d.failAPI(1, 2, 3)
-			d.cp(2).Updating = true
+			d.cp(2).Unfinished.Update = true
 		}), "revive-api(cp2)", "stage 2", "update-controllers"),
 
 		"one has moved": withDrift(func(d draft) { d.moveTo(1, "10.10.9.9") },
@@ -249,7 +249,7 @@ func TestUnseenDiffs(t *testing.T) {
 		"a label":            {after: func(d draft) { d.Workers[0].Drift.NodeChanges = another }, want: "w1"},
 		"a field in the API": {after: func(d draft) { d.Drift.Changes = another }, want: "the ClusterConfig object"},
 		"k0s keeps ending there": {
-			before: func(d draft) { d.cp(2).Updating = true }, after: func(d draft) { d.cp(2).Drift.Changes = another },
+			before: func(d draft) { d.cp(2).Unfinished.Update = true }, after: func(d draft) { d.cp(2).Drift.Changes = another },
 		},
 	} {
 		stageWith := func(change func(draft)) Stage {

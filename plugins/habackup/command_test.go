@@ -133,7 +133,7 @@ func TestNoBackupOfAnUnfinishedRestore(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	cp := observetest.New(t, w, etcdtest.New(etcdtest.Member(1, "cp1", "10.10.0.2")), nil).Scope()
 	first := &cp.State.Controllers[0]
-	first.Checkpoint = &k0s.Checkpoint{Cluster: first.CA, Backup: []byte{1}, Restoring: true}
+	first.Unfinished.Checkpoint = &k0s.Checkpoint{Cluster: first.CA, Backup: []byte{1}, Restoring: true}
 	err := newOptions(genericiooptions.NewTestIOStreamsDiscard()).save(t.Context(), cp, standardOutput)
 	if err == nil || !strings.Contains(err.Error(), "--from-backup") {
 		t.Errorf("got %v", err)

@@ -32,7 +32,9 @@ func (o *Options) restore(ctx context.Context) error {
 	}
 	stdin := backup.TakeInput(o.FromBackup, &o.IOStreams)
 	// A broken control plane is the usual reason for a restore. Only the restored one is worth waiting for.
-	o.NotAwaited = func(c health.Controller) bool { return c.Checkpoint == nil || c.Checkpoint.Backup == nil }
+	o.NotAwaited = func(c health.Controller) bool {
+		return c.Unfinished.Checkpoint == nil || c.Unfinished.Checkpoint.Backup == nil
+	}
 	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err

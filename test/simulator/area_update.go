@@ -70,7 +70,7 @@ func (r *run) observeDrift(s *health.Snapshot) {
 	}
 	for i, h := range r.file.workers {
 		if s.Workers[i].SSH == nil {
-			s.Workers[i].Drift, s.Workers[i].Updating = driftOf(h, h.outdated), h.previous != nil
+			s.Workers[i].Drift, s.Workers[i].Unfinished.Update = driftOf(h, h.outdated), h.previous != nil
 		}
 	}
 }

@@ -225,7 +225,7 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 		c.Node = h.name
 	}
 	c.CA, c.EtcdData, c.Token, c.PeerAddress = h.ca, h.data != nil, h.data != nil && h.token != nil, h.config.address
-	c.Updating = h.previous != nil
+	c.Unfinished.Update = h.previous != nil
 	c.Configured, c.ExternalAddress = h.config.exists(), textOf(h.config.external)
 	c.VirtualAddress, c.Balances = textOf(h.config.virtual), h.config.balances
 	if h.ca == "" || h.ca != ca {
@@ -249,8 +249,8 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 		c.Stored, c.AwaitsPeers = new(viewOf(h)), h.etcdRuns
 	}
 	if h.data.checkpoint != nil && h.data.checkpoint.Cluster == h.ca {
-		c.Checkpoint = new(*h.data.checkpoint)
-		c.Checkpoint.Unchanged = h.data.stamp == h.data.index
+		c.Unfinished.Checkpoint = new(*h.data.checkpoint)
+		c.Unfinished.Checkpoint.Unchanged = h.data.stamp == h.data.index
 	}
 	return c
 }

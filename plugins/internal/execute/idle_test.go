@@ -52,7 +52,7 @@ func TestAnUnfinishedRecoveryIsNeverIdle(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	state.Controllers[0].Checkpoint = &k0s.Checkpoint{Joining: []string{cp2IP}}
+	state.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{cp2IP}}
 	finish := plan.DeleteCheckpoints{On: plan.On{Hosts: []plan.Host{plan.HostOf(state.Controllers[0].Host)}}}
 	if _, idle := e.survey(t.Context(), plan.Plan{{Actions: []plan.Action{finish}}}); idle {
 		t.Error("an unfinished recovery counts as nothing to do")

@@ -96,7 +96,7 @@ type Machine struct {
 
 	kubelet      kubelet // of a worker; other packages read it from the state
 	namesake     bool    // another controller has the same hostname
-	hooksPending bool    // see health.Host.HooksPending
+	hooksPending bool    // see health.Unfinished
 }
 
 // kubelet is what the kubeconfig of a worker's kubelet says. It's zero if the worker hasn't joined.

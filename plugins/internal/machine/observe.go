@@ -20,7 +20,7 @@ func (m *Machine) Observed() health.Host {
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
-		h.HooksPending = m.hooksPending
+		h.Unfinished.Hooks = m.hooksPending
 	}
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()

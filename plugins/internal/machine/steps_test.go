@@ -111,7 +111,7 @@ func TestPendingHooks(t *testing.T) {
 	w.ControlPlane("10.10.0.2")
 	w.Hosts["10.10.0.2"].Files[pendingHooks] = ""
 	hosts := w.Machines()
-	if first, second := hosts[0].Observed().HooksPending, hosts[1].Observed().HooksPending; !first || second {
+	if first, second := hosts[0].Observed().Unfinished.Hooks, hosts[1].Observed().Unfinished.Hooks; !first || second {
 		t.Errorf("got HooksPending %t and %t, want it only on the first host", first, second)
 	}
 	if err := machine.RunHooks(w.Settings, hosts[:1], "after").Run(t.Context()); err != nil {

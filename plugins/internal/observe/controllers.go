@@ -150,7 +150,7 @@ func (o *Controllers) observeK0s(ctx context.Context, m *observation, observeAPI
 	asking.Wait()
 	c.SSH = machine.CauseOf(m.At(err))
 	c.Uptime, c.LockedBy, c.Certificates = state.Uptime, state.LockedBy, state.Certificates
-	c.Disk, c.Updating = cmp.Or(state.Disk, c.Disk), state.Updating
+	c.Disk, c.Unfinished.Update = cmp.Or(state.Disk, c.Disk), state.Updating
 }
 
 // observeWorkloads returns what k0s deploys while the controller is its leader.

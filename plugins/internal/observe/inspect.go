@@ -172,7 +172,7 @@ func (m *controller) identify(ctx context.Context) error {
 		func(ctx context.Context) (err error) { hasToken, err = m.K0s.HasToken(ctx); return err },
 		func(ctx context.Context) error { mayHaveCheckpoint = m.K0s.MayHaveCheckpoint(ctx); return nil })
 	if err == nil && mayHaveCheckpoint && c.CA != "" {
-		c.Checkpoint, err = m.K0s.Checkpoint(ctx, c.CA)
+		c.Unfinished.Checkpoint, err = m.K0s.Checkpoint(ctx, c.CA)
 	}
 	if err != nil {
 		return err
@@ -231,7 +231,9 @@ func (m *controller) state() health.Controller {
 		c = m.found
 	}
 	inFile, _ := ipaddr.Parse(m.Entry.Address())
+	checkpoint := c.Unfinished.Checkpoint
 	c.Host, c.Listed, c.Address = m.Observed(), m.listed, cmp.Or(m.Address, inFile)
+	c.Unfinished.Checkpoint = checkpoint
 	c.Zone = m.Entry.Labels()[corev1.LabelTopologyZone]
 	return c
 }

@@ -62,7 +62,7 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 	}
 	for i, w := range s.Workers {
 		s.Workers[i].Drift = facts[w.ID]
-		s.Workers[i].Updating = slices.ContainsFunc(d.Workers, func(u *drift.Update) bool {
+		s.Workers[i].Unfinished.Update = slices.ContainsFunc(d.Workers, func(u *drift.Update) bool {
 			return u.ID() == w.ID && u.Service.Interrupted
 		})
 	}

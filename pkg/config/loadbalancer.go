@@ -27,9 +27,6 @@ type LoadBalancer struct {
 	Syncer       Syncer
 	CPLB         bool // k0s's own control plane load balancing assigns the address to one of the controllers
 	None         bool // there's no load balancer; commands set Address to the controller that they use
-	// OnControllers says that the controllers have the address themselves. keepalived or kube-vip moves it between
-	// them, or it's the own address of one of them. The file doesn't show that, so commands find out on the hosts.
-	OnControllers bool
 	Line          int // line number in the file, or 0 if there's no document
 }
 
@@ -63,9 +60,7 @@ func (lb *LoadBalancer) APIServer() string {
 }
 
 // External reports whether the user manages the load balancer, so that we can't change it over SSH.
-func (lb *LoadBalancer) External() bool {
-	return len(lb.Hosts) == 0 && !lb.Internal() && !lb.OnControllers
-}
+func (lb *LoadBalancer) External() bool { return len(lb.Hosts) == 0 && !lb.Internal() }
 
 // Internal reports whether k0s works without an externalAddress, because there's no load balancer or only k0s's own.
 func (lb *LoadBalancer) Internal() bool { return lb.CPLB || lb.None }

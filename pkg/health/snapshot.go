@@ -19,6 +19,7 @@ type Snapshot struct {
 	Taken     time.Time // on this machine's clock
 	Selection Selection
 	Address   Address `json:",omitzero"`
+	Route     Route   `json:",omitzero"`
 
 	Controllers []Controller
 	Workers     []Worker `json:",omitempty"`
@@ -222,6 +223,19 @@ func (c Controller) LogCommand() string { return k0s.LogCommand(c.InitSystem, k0
 
 // Serving reports whether the controller's API server is ready. If SSH fails, it only has to respond.
 func (c Controller) Serving() bool { return c.Serves || c.SSH == nil && c.CA != "" && c.API == nil }
+
+// Route is what the controllers show about the way to the API, and the cluster file doesn't say.
+type Route struct {
+	// Host is the controllers' externalAddress, if the file has no load balancer or the address was lost.
+	Host string `json:",omitempty"`
+	// OnControllers says that the controllers have the address themselves. keepalived or kube-vip moves it between
+	// them, or it's the own address of one of them.
+	OnControllers bool `json:",omitempty"`
+	// Lost says that the address belongs to an unreachable controller.
+	Lost bool `json:",omitempty"`
+	// WithoutKonnectivity says that the controllers don't run konnectivity. It's only observed for plans.
+	WithoutKonnectivity bool `json:",omitempty"`
+}
 
 // Endpoint is the state of what's in front of the controllers.
 type Endpoint struct {

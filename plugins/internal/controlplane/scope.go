@@ -22,7 +22,7 @@ type Connections struct {
 // gets a new one.
 type Scope struct {
 	*machine.Settings
-	File  *config.File
+	File  *config.File // with the address and the ports that clients really use; see health.Route
 	State *health.Snapshot
 	All   Connections
 	// Seed is the controller whose etcd member and API server the stage uses. It's nil if none is reachable.
@@ -36,16 +36,28 @@ type Scope struct {
 // member that isn't among the controllers, if its address is unknown.
 func NewScope(settings *machine.Settings, file *config.File, state *health.Snapshot, all Connections,
 	planned plan.Scope) (*Scope, error) {
-	cp := &Scope{Settings: settings, File: file, State: state, All: all, planned: planned}
+	own := *file
+	own.LoadBalancer = Routed(*file.LoadBalancer, state.Route)
+	cp := &Scope{Settings: settings, File: &own, State: state, All: all, planned: planned}
 	if seed := cp.Find(planned.Seed.ID); seed != nil {
 		cp.ConnectThrough(seed)
 	}
-	if cp.Seed != nil && file.LoadBalancer.None { // clients use the seed, too
-		own, lb := *file, *file.LoadBalancer
-		lb.Address, own.LoadBalancer = cp.Seed.clientAddress(), &lb
-		cp.File = &own
+	if cp.Seed != nil && own.LoadBalancer.None { // clients use the seed, too
+		own.LoadBalancer.Address = cp.Seed.clientAddress()
 	}
 	return cp, cp.setMembers(planned.Members)
+}
+
+// Routed returns a copy of a LoadBalancer document that describes the observed route.
+func Routed(lb config.LoadBalancer, route health.Route) *config.LoadBalancer {
+	if route.Host != "" {
+		lb.None, lb.Address = false, route.Host
+	}
+	lb.None = lb.None || route.Lost
+	if route.WithoutKonnectivity {
+		lb.Ports.Konnectivity = 0
+	}
+	return &lb
 }
 
 // Observed returns a controller's part of the state, which doesn't change during the stage.

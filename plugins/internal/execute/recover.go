@@ -185,7 +185,7 @@ func (e *Executor) moveDataAside(a plan.MoveDataAside) step.Step {
 func (e *Executor) checkAddressServes(joining []*controlplane.Controller) verification {
 	return verification{Name: "load balancer", Run: func(ctx context.Context) (string, error) {
 		lb := e.lb.Config
-		if lb.OnControllers {
+		if e.cp.State.Route.OnControllers {
 			if holders := loadbalancer.Holders(ctx, e.cp, joining); len(holders) > 0 {
 				return fmt.Sprintf("%s has the address %s, and joins next", holders[0].Name(), lb.Address), nil
 			}

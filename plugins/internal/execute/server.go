@@ -82,7 +82,7 @@ func (e *Executor) marker(s plan.Server) func(context.Context, string) error {
 func (e *Executor) addControllerSteps(s *server, m *controlplane.Controller) {
 	cp, lb := e.cp, e.lb
 	s.conn, s.facts, s.services, s.canStart, s.stop = m.Conn, m.Facts, []string{m.ServiceName()}, m.CheckCanStart, m.Stop
-	if lb.Config.OnControllers && m.Facts.Services["keepalived"] == "active" {
+	if cp.State.Route.OnControllers && m.Facts.Services["keepalived"] == "active" {
 		s.services = append(s.services, "keepalived")
 	}
 	s.steps = rollout.ControllerHost(cp, m)

@@ -114,16 +114,16 @@ run /usr/local/bin/k0s install controller --config /etc/k0s/k0s.yaml --enable-wo
 func TestHostsJoinThroughTheSeed(t *testing.T) {
 	const original = "https://10.10.4.10:9443"
 	for name, c := range map[string]struct {
-		change             func(lb *config.LoadBalancer)
+		change             func(*controlplane.Scope)
 		controller, worker string
 	}{
-		"load balancer":              {func(*config.LoadBalancer) {}, original, original},
-		"no load balancer":           {func(lb *config.LoadBalancer) { lb.None = true }, "https://10.10.0.2:9443", "https://10.10.0.2:6443"},
-		"address on the controllers": {func(lb *config.LoadBalancer) { lb.OnControllers = true }, "https://10.10.0.2:9443", original},
+		"load balancer":              {func(*controlplane.Scope) {}, original, original},
+		"no load balancer":           {func(cp *controlplane.Scope) { cp.File.LoadBalancer.None = true }, "https://10.10.0.2:9443", "https://10.10.0.2:6443"},
+		"address on the controllers": {func(cp *controlplane.Scope) { cp.State.Route.OnControllers = true }, "https://10.10.0.2:9443", original},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, cp, _ := joinWorld(t)
-			c.change(w.File.LoadBalancer)
+			c.change(cp)
 			for role, want := range map[string]string{"controller": c.controller, "worker": c.worker} {
 				token, err := createToken(t.Context(), cp, role, 1)
 				if err == nil {

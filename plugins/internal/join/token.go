@@ -26,7 +26,7 @@ func createToken(ctx context.Context, cp *controlplane.Scope, role string, hosts
 	if role == "worker" {
 		port = lb.Ports.KubeAPI
 	}
-	if !lb.Internal() && (role == "worker" || !lb.OnControllers) { // workers keep using the token's address
+	if !lb.Internal() && (role == "worker" || !cp.State.Route.OnControllers) { // workers keep the token's address
 		return &token, nil
 	}
 	token, err = token.For("https://" + netip.AddrPortFrom(cp.Seed.Address, uint16(port)).String())

@@ -132,11 +132,7 @@ func (w *world) dial(_, address string) (net.Conn, error) {
 	return near, nil
 }
 
-func kindOf(t *testing.T, cp *controlplane.Scope) Kind {
-	lb := New(cp.Settings, cp.File.LoadBalancer)
-	lb.Locate(t.Context(), cp)
-	return lb.For(cp).Kind
-}
+func kindOf(cp *controlplane.Scope) Kind { return New(cp.Settings, cp.File.LoadBalancer).For(cp).Kind }
 
 // onOutput is a writer that calls a function, like a user who reacts to a message.
 type onOutput func()
@@ -154,7 +150,7 @@ func TestAdd(t *testing.T) {
 			if !manual {
 				w.withProgram(t, program)
 			}
-			s := kindOf(t, w.cp).Add(w.cp.AllServers, nil)
+			s := kindOf(w.cp).Add(w.cp.AllServers, nil)
 			if reason, err := s.Skip(t.Context()); reason != "" || err != nil {
 				t.Fatalf("skipped: %s, %v", reason, err)
 			}
@@ -200,7 +196,7 @@ func TestAddFails(t *testing.T) {
 			w.Settings.Timeout = 2 * time.Second
 			w.withProgram(t, c.program)
 			c.change(w)
-			err := kindOf(t, w.cp).Add(w.cp.AllServers, nil).Run(t.Context())
+			err := kindOf(w.cp).Add(w.cp.AllServers, nil).Run(t.Context())
 			for _, want := range c.want {
 				if err == nil || !strings.Contains(err.Error(), want) {
 					t.Errorf("got %v, want %q", err, want)
@@ -228,8 +224,8 @@ func TestDrainAndRemove(t *testing.T) {
 				time.AfterFunc(time.Second, func() { w.change(t, "remove", all[2]) })
 			}
 			began := time.Now()
-			drain := kindOf(t, w.cp).Drain(targetOf(w.cp.Controllers()[2]))
-			for _, run := range []func(context.Context) error{drain.Run, kindOf(t, w.cp).Remove(targetOf(w.cp.Controllers()[2]), nil).Run} {
+			drain := kindOf(w.cp).Drain(targetOf(w.cp.Controllers()[2]))
+			for _, run := range []func(context.Context) error{drain.Run, kindOf(w.cp).Remove(targetOf(w.cp.Controllers()[2]), nil).Run} {
 				if err := run(t.Context()); err != nil {
 					t.Fatal(err)
 				}
@@ -258,7 +254,7 @@ func TestDrainKeepsTheLastServer(t *testing.T) {
 	w.withProgram(t, program)
 	w.cp = leavingScope(t, w.World, w.cp.Controllers()[2])
 	leaving := Target{Name: "cp3", Servers: []haproxy.BackendServer{{Name: "cp3", Address: w.cp.Inspected()[2].Address}}}
-	drain := kindOf(t, w.cp).Drain(leaving)
+	drain := kindOf(w.cp).Drain(leaving)
 	if err := drain.Run(t.Context()); cli.ExitCode(err) != cli.ExitRefused || !strings.Contains(err.Error(), "doesn't forward ports 6443, 8132 and 9443 to any of the other") {
 		t.Errorf("got %v", err)
 	}
@@ -288,7 +284,7 @@ func TestCheck(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
 			c.change(t, w)
-			machinetest.ExpectProblems(t, kindOf(t, w.cp).CheckPorts(t.Context(), w.cp.Hosts(), c.running), c.want...)
+			machinetest.ExpectProblems(t, kindOf(w.cp).CheckPorts(t.Context(), w.cp.Hosts(), c.running), c.want...)
 		})
 	}
 }

@@ -48,16 +48,14 @@ func outcome(row health.Row) (string, error) { return row.Summary, row.Err() }
 
 type action = func(context.Context) error
 
-// Locate completes lb.Config with where the address leads, and finds out whether HAProxy's certificates are from this
-// cluster. Call it after the controllers were inspected.
-func (lb *LoadBalancer) Locate(ctx context.Context, cp *controlplane.Scope) {
-	findAddress(ctx, cp, lb.Config)
+// FindCertificates finds out whether HAProxy's client certificates are from this cluster.
+func (lb *LoadBalancer) FindCertificates(id health.Identity) {
 	for _, h := range lb.Hosts {
-		h.checkCertificate(cp.State.Identity().HasCA)
+		h.checkCertificate(id.HasCA)
 	}
 }
 
-// For returns the located load balancer in front of the controllers in a scope. Only that has a Kind.
+// For returns the load balancer in front of the controllers in a scope. Only that has a Kind, and the scope's Config.
 func (lb *LoadBalancer) For(cp *controlplane.Scope) *LoadBalancer {
 	lb = &LoadBalancer{Settings: lb.Settings, Config: cp.File.LoadBalancer, Hosts: lb.Hosts, Unreachable: lb.Unreachable}
 	base := unmanaged{cp, lb.Config}
@@ -66,7 +64,7 @@ func (lb *LoadBalancer) For(cp *controlplane.Scope) *LoadBalancer {
 		lb.Kind = none{base}
 	case lb.Config.CPLB:
 		lb.Kind = cplb{floating{base}}
-	case lb.Config.OnControllers:
+	case cp.State.Route.OnControllers:
 		lb.Kind = onControllers{floating{base}}
 	case lb.Config.Command != "":
 		lb.Kind = scripted{external{base}}

@@ -20,19 +20,21 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// findAddress finds out where the address leads that clients use, if it isn't the one of an HAProxy host.
-func findAddress(ctx context.Context, cp *controlplane.Scope, lb *config.LoadBalancer) {
-	// The file doesn't say how the cluster really runs.
-	if lb.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" {
-		lb.None, lb.Address = false, cp.Seed.Config.ExternalAddress()
+// FindRoute returns the state's route, with where the address leads if it isn't the one of an HAProxy host. Once a
+// command has found the address on the controllers, that stays so, because its own steps can take the address away.
+func FindRoute(ctx context.Context, cp *controlplane.Scope) health.Route {
+	route := cp.State.Route
+	if cp.File.LoadBalancer.None && cp.Seed != nil && cp.Seed.Config.ExternalAddress() != "" {
+		route.Host, route.Lost = cp.Seed.Config.ExternalAddress(), false
 	}
-	if !lb.External() || lb.Address == "" || lb.Command != "" || len(cp.Controllers()) == 0 {
-		return
+	lb := controlplane.Routed(*cp.File.LoadBalancer, route)
+	if route.OnControllers || !lb.External() || lb.Address == "" || lb.Command != "" || len(cp.Controllers()) == 0 {
+		return route
 	}
 	from := cp.Controllers()[0]
 	found, err := machine.Resolve(ctx, from.Conn, lb.Address)
 	if err != nil || len(found) == 0 {
-		return // ha-init reports it
+		return route // ha-init reports it
 	}
 	isOneOf := func(m *controlplane.Controller) bool {
 		return slices.ContainsFunc(found, func(address netip.Addr) bool {
@@ -43,17 +45,18 @@ func findAddress(ctx context.Context, cp *controlplane.Scope, lb *config.LoadBal
 	lost := slices.IndexFunc(cp.Unreachable(), isOneOf)
 	switch {
 	case slices.ContainsFunc(cp.Controllers(), isOneOf):
-		lb.OnControllers = true
+		route.OnControllers = true
 	case lost >= 0 && cp.Seed != nil:
 		cp.Report.Warn(fmt.Sprintf("the cluster's address %s belongs to %s, which is unreachable: "+
 			"workers and kubectl can't connect until another controller has that address",
 			lb.Address, cp.Unreachable()[lost].Entry.Conn))
-		lb.None = true
+		route.Lost = true
 	default:
 		// If no machine has the address, keepalived or kube-vip hasn't assigned it yet. A load balancer would have it.
-		lb.OnControllers = lost >= 0 ||
+		route.OnControllers = lost >= 0 ||
 			inNetwork(from, found[0]) && checkUnused(ctx, from.Conn, found[0], lb.Ports.KubeAPI) == nil
 	}
+	return route
 }
 
 // inNetwork reports whether the address is in a network of the controller.

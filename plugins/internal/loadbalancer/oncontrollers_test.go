@@ -26,7 +26,6 @@ func located(t *testing.T, address string, change func(w *machinetest.World)) (*
 	}
 	w := machinetest.New(t, text)
 	change(w)
-	findAddress(t.Context(), scopeOf(t, w, nil, plan.Scope{}), w.File.LoadBalancer)
 	return w, scopeOf(t, w, nil, plan.Scope{})
 }
 
@@ -44,7 +43,7 @@ func answers(h *machinetest.Conn, command, answer string) {
 	}
 }
 
-func TestLocate(t *testing.T) {
+func TestFindRoute(t *testing.T) {
 	const first, virtual = "10.10.0.2", "10.10.0.100"
 	inNetwork := func(w *machinetest.World) {
 		w.Hosts[first].State.Interfaces = map[string][]netip.Prefix{"eth0": {netip.MustParsePrefix("10.10.0.2/16")}}
@@ -74,7 +73,7 @@ func TestLocate(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, cp := located(t, c.address, c.change)
-			kind, lb := reflect.TypeOf(New(cp.Settings, cp.File.LoadBalancer).For(cp).Kind).Name(), cp.File.LoadBalancer
+			kind, lb := reflect.TypeOf(kindOf(cp)).Name(), cp.File.LoadBalancer
 			if kind != c.kind || lb.Address != c.want {
 				t.Errorf("got %s at %s, want %s at %s", kind, lb.Address, c.kind, c.want)
 			}
@@ -99,7 +98,7 @@ func TestKeepalivedStopsOnRemovedController(t *testing.T) {
 				answers(w.Hosts[leaving], "if systemctl -q is-active keepalived", c.config)
 			})
 			cp = leavingScope(t, w, cp.Controllers()[0])
-			s := kindOf(t, cp).Drain(Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
+			s := kindOf(cp).Drain(Target{Name: "cp1", Servers: []haproxy.BackendServer{{Name: "cp1", Address: netip.MustParseAddr(leaving)}}})
 			w.Hosts[leaving].Forget()
 			reason, err := s.Skip(t.Context())
 			if err != nil || (reason == "") != (c.want != "") {
@@ -127,8 +126,8 @@ func TestOwnerOfTheAddressStays(t *testing.T) {
 		_, cp := located(t, address, func(w *machinetest.World) {
 			w.Hosts[first].State.Addresses = append(w.Hosts[first].State.Addresses, netip.MustParseAddr(virtual))
 		})
-		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[1]), nil))
-		machinetest.ExpectProblems(t, kindOf(t, cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[0]), nil), want...)
+		machinetest.ExpectProblems(t, kindOf(cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[1]), nil))
+		machinetest.ExpectProblems(t, kindOf(cp).CheckRemoval(t.Context(), targetOf(cp.Controllers()[0]), nil), want...)
 	}
 }
 
@@ -154,7 +153,7 @@ func TestForgottenLoadBalancer(t *testing.T) {
 			w.ControlPlane(first)
 			api := &kube.Cluster{Client: fake.NewClientset(note)}
 			cp := scopeOf(t, w, api, plan.Scope{})
-			machinetest.ExpectProblems(t, kindOf(t, cp).CheckPorts(t.Context(), nil, true), c.want...)
+			machinetest.ExpectProblems(t, kindOf(cp).CheckPorts(t.Context(), nil, true), c.want...)
 		})
 	}
 }

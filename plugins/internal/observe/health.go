@@ -21,8 +21,9 @@ import (
 // as a whole. If the user has given a cluster file, it also compares the hosts with that.
 func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	o.inspect(ctx)
+	o.state.Route = loadbalancer.FindRoute(ctx, o.withoutSeed(o.state))
+	o.Balancers.FindCertificates(o.state.Identity())
 	cp := o.withoutSeed(o.state)
-	o.Balancers.Locate(ctx, cp)
 	var d *drift.Drift
 	var unknown error
 	var comparing sync.WaitGroup
@@ -71,6 +72,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 			ask(func(ctx context.Context) { _, reach = lb.Reach(ctx, ready, cp.Controllers()[0].Conn) })
 		}
 	})
+	s.Route = cp.State.Route
 	withUnlisted := o.withoutSeed(s)
 	ask(func(ctx context.Context) {
 		s.Endpoint = o.LoadBalancer(withUnlisted).Observe(ctx, loadbalancer.VotersOf(s.Etcd))

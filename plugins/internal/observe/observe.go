@@ -39,7 +39,10 @@ type Observer struct {
 
 // New returns an observer for the hosts in o.Cluster, which isn't connected yet.
 func New(o *options.Options, settings *machine.Settings, connect controlplane.Connectors) *Observer {
-	return &Observer{Options: o, Settings: settings, Connect: connect.Host, connectors: connect, retry: connect.Host}
+	return &Observer{
+		Options: o, Settings: settings, Connect: connect.Host, connectors: connect, retry: connect.Host,
+		state: new(health.Snapshot),
+	}
 }
 
 // retryTimeout limits a second attempt to connect to a host. It only has to notice one that has booted meanwhile.
@@ -82,7 +85,9 @@ func (o *Observer) inspect(ctx context.Context) {
 	inspecting.Go(func() { o.Balancers.Inspect(ctx, o.Connect) })
 	inspecting.Go(func() { o.workers = machine.InspectWorkers(ctx, o.Connect, workers, o.Settings.Parallel) })
 	inspecting.Wait()
+	route := o.state.Route
 	o.state = o.Controllers.inspected()
+	o.state.Route = route
 }
 
 // Observe observes all hosts again, over the same connections, until the control plane has settled.
@@ -113,7 +118,7 @@ func (o *Observer) AddController(ctx context.Context, address netip.Addr) {
 // AddWorker adds an inspected worker to the state. The observer closes its connection.
 func (o *Observer) AddWorker(m *machine.Machine) {
 	o.workers = append(o.workers, m)
-	o.state.Workers = append(o.state.Workers, m.ObservedWorker(o.state.Objects.Nodes, o.Balancers.Config))
+	o.state.Workers = append(o.state.Workers, m.ObservedWorker(o.state.Objects.Nodes, o.loadBalancer().Config))
 }
 
 // State returns the latest state.
@@ -150,6 +155,9 @@ func (o *Observer) connections() controlplane.Connections {
 func (o *Observer) LoadBalancer(cp *controlplane.Scope) *loadbalancer.LoadBalancer {
 	return o.Balancers.For(cp)
 }
+
+// loadBalancer returns the load balancer with the latest route, and chooses no seed.
+func (o *Observer) loadBalancer() *loadbalancer.LoadBalancer { return o.LoadBalancer(o.withoutSeed(o.state)) }
 
 // Close ends the progress output and closes all connections.
 func (o *Observer) Close() {

@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -34,13 +35,15 @@ func (o *Observer) settle(ctx context.Context) error {
 	}
 	o.addStatuses()
 	cp := o.Scope()
+	o.state.Route = loadbalancer.FindRoute(ctx, cp)
 	if k0sconfig.Disables(cp, controlplane.Konnectivity) {
-		o.Balancers.Config.Ports.Konnectivity = 0
+		o.state.Route.WithoutKonnectivity = true
 	}
-	o.Balancers.Locate(ctx, cp)
-	o.Balancers.FindDown(ctx)
+	lb := o.loadBalancer()
+	lb.FindCertificates(o.state.Identity())
+	lb.FindDown(ctx)
 	o.complete()
-	o.Balancers.FindSections(ctx, cp.ControllerAddresses())
+	lb.FindSections(ctx, cp.ControllerAddresses())
 	return o.Options.CheckKubeconfig(ctx, o.state)
 }
 
@@ -78,12 +81,13 @@ func (o *Observer) observeControlPlane(ctx context.Context) {
 	for _, m := range machine.Filter(o.Controllers.all, isReachable) {
 		m.PrefetchStatus()
 	}
-	objects, endpoint := health.UnknownObjects(), &health.Endpoint{}
+	objects, endpoint, lb := health.UnknownObjects(), &health.Endpoint{}, o.loadBalancer()
 	var asking sync.WaitGroup
-	asking.Go(func() { endpoint.Balancers = o.Balancers.Health(ctx) })
-	o.state = o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })
+	asking.Go(func() { endpoint.Balancers = lb.Health(ctx) })
+	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })
 	asking.Wait()
-	o.state.Selection, o.state.Objects, o.state.Endpoint = o.Options.Selection(), objects, endpoint
+	s.Selection, s.Route, s.Objects, s.Endpoint = o.Options.Selection(), o.state.Route, objects, endpoint
+	o.state = s
 }
 
 // eachController calls a function for each controller in the state.

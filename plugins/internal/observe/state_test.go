@@ -75,7 +75,7 @@ func TestKonnectivityCanBeDisabled(t *testing.T) {
 				w.ControlPlane("10.10.0.2")
 				w.Hosts["10.10.0.2"].Answer = func(string) (string, error) { return `{"Role":"controller","Args":[` + c.args + `]}`, nil }
 			}
-			ports := observetest.New(t, w, nil, nil).Balancers.Config.Ports
+			ports := observetest.New(t, w, nil, nil).Scope().File.LoadBalancer.Ports
 			if got := slices.Contains(ports.List(), 8132); got != c.want || slices.Contains(ports.List(), 0) || slices.Contains(ports.ForWorkers(), 8132) != c.want {
 				t.Errorf("got %v", ports)
 			}

@@ -46,7 +46,7 @@ func Routes(ctx context.Context, cp *controlplane.Scope, lb *loadbalancer.LoadBa
 	}
 	ports := lb.Config.Ports
 	all := ports.List()
-	if lb.Config.Internal() || lb.Config.OnControllers { // then controllers join through the seed
+	if lb.Config.Internal() || cp.State.Route.OnControllers { // then controllers join through the seed
 		for _, m := range machine.FilterNew(cp.Hosts()) {
 			for _, port := range all {
 				if m != cp.Seed.Machine && (m.Entry.IsController() || port != ports.ControllerJoin) {

@@ -173,17 +173,16 @@ func checkStop(s etcd.State, member etcd.Member) error {
 
 // RemovePreviousAddresses carries out plan.RemovePreviousAddresses.
 func (r *Updater) RemovePreviousAddresses(a plan.RemovePreviousAddresses) step.Step {
-	lb := r.lb
 	var previous loadbalancer.Target
 	var lines []string
 	for _, v := range a.Moves {
 		previous.Servers = append(previous.Servers, haproxy.BackendServer{Name: v.Name, Address: v.From})
 		lines = append(lines, fmt.Sprintf("remove %s (%s)", v.Name, v.From))
 	}
-	s := lb.Remove(previous, r.cp.AllServers)
+	s := r.lb.Remove(previous, r.cp.AllServers)
 	s.Detail = fixed(lines) // the next step shows the result
 	return s.SkipIf(func() string {
-		if lb.Config.OnControllers {
+		if r.cp.State.Route.OnControllers {
 			return "the controllers have the virtual address"
 		}
 		return ""

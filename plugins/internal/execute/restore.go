@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // restoration is how the hosts get a backup's settings.
@@ -191,7 +192,7 @@ func restartWorkers(cp *controlplane.Scope, b *binaries, workers []*machine.Mach
 			if err != nil || !m.Active() || m.Node(nodes) != nil && !b.tooNew(service.Version) {
 				return err
 			}
-			if err := m.RestartK0s(ctx); err != nil {
+			if err := rollout.RestartWorker(m).Try(ctx, cp.Report); err != nil {
 				return err
 			}
 			cp.Report.Host(m.Name()).Done("restarted")

@@ -125,9 +125,7 @@ func (e *Executor) addWorkerSteps(s *server, m *machine.Machine) {
 	s.services, s.stop = append(s.services, m.ServiceName()), m.Stop
 	start := startIfStopped(m)
 	if s.Repoint {
-		start = step.Step{Title: "changing its API server", Run: func(ctx context.Context) error {
-			return m.At(m.Repoint(ctx, e.lb.Config.APIServer()))
-		}}
+		start = rollout.Repoint(m, e.lb.Config.APIServer())
 	}
 	s.steps.Await = append(s.steps.Await, start)
 	e.addNodeSteps(s, m)

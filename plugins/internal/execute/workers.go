@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // repointWorkers points the kubelets of existing workers at the load balancer. It restarts k0s on one worker at a time.
@@ -33,11 +34,11 @@ func repointWorkers(cp *controlplane.Scope, lb *config.LoadBalancer, workers []*
 		Run: func(ctx context.Context) error {
 			for _, m := range misdirected() {
 				err := cp.EachHost(ctx, []*machine.Machine{m}, func(ctx context.Context, m *machine.Machine) error {
-					line := cp.Report.Host(m.Name())
-					line.Update("changing its API server")
-					err := m.Repoint(ctx, lb.APIServer())
+					restart := rollout.RestartWorker(m)
+					restart.Change.Apply = rollout.Repoint(m, lb.APIServer())
+					err := restart.Try(ctx, cp.Report)
 					if err == nil {
-						line.Done("uses the load balancer")
+						cp.Report.Host(m.Name()).Done("uses the load balancer")
 					}
 					return err
 				})

@@ -7,6 +7,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -79,6 +80,20 @@ const (
 // Run changes the host, and puts it back in service. If k0s doesn't work after the change, the host gets its previous
 // settings back. The error also says which settings the host has now.
 func (r *Rollout) Run(ctx context.Context, reporter *report.Reporter) error {
+	err := r.Try(ctx, reporter)
+	switch name := r.Host.Name; {
+	case err == nil || ctx.Err() != nil || r.Change.Mark != "":
+	case r.Unfinished():
+		return fmt.Errorf("%w\nThe update of %s isn't finished. Once the problem is fixed, run the same command again",
+			err, name)
+	case r.phase == rolledBack:
+		return fmt.Errorf("%w\n%s uses its previous settings again", err, name)
+	}
+	return err
+}
+
+// Try is like Run, but its error only says what has failed. It's for callers that know a better fix.
+func (r *Rollout) Try(ctx context.Context, reporter *report.Reporter) error {
 	return r.run(ctx, reporter, append(r.takeOut(ctx), r.putBack()...))
 }
 
@@ -206,23 +221,11 @@ func withoutEmpty(steps []step.Step) []step.Step {
 }
 
 func (r *Rollout) run(ctx context.Context, reporter *report.Reporter, steps []step.Step) error {
-	name := r.Host.Name
-	r.line, r.problems = reporter.Host(name), nil
+	r.line, r.problems = reporter.Host(r.Host.Name), nil
 	if _, err := step.Run(ctx, withoutEmpty(steps), observer{r}); err == nil {
 		return nil
 	}
-	err := errors.Join(r.problems...)
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case r.Change.Mark != "":
-	case r.Unfinished():
-		return fmt.Errorf("%w\nThe update of %s isn't finished. Once the problem is fixed, run the same command again",
-			err, name)
-	case r.phase == rolledBack:
-		return fmt.Errorf("%w\n%s uses its previous settings again", err, name)
-	}
-	return err
+	return cmp.Or(ctx.Err(), errors.Join(r.problems...))
 }
 
 // Tried reports whether the rollout has reached Change.Write.

@@ -57,10 +57,7 @@ func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
 // updateWorker only returns an error if the new settings may have caused the failure. After other problems, such as a
 // Node that can't be drained, the run continues without the worker.
 func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool) error {
-	restart := &rollout.Rollout{
-		Host:   rollout.Host{Name: a.Name()},
-		Change: rollout.Change{Apply: step.Step{Title: "restarting k0s", Run: a.RestartK0s}},
-	}
+	restart := rollout.RestartWorker(a.Machine)
 	if a.node.Name != "" {
 		restart.Host.Drain = rollout.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain)
 	}

@@ -27,7 +27,7 @@ type LoadBalancer struct {
 	Syncer       Syncer
 	CPLB         bool // k0s's own control plane load balancing assigns the address to one of the controllers
 	None         bool // there's no load balancer; commands set Address to the controller that they use
-	Line          int // line number in the file, or 0 if there's no document
+	Line         int  // line number in the file, or 0 if there's no document
 }
 
 // fields declares the fields of the document.

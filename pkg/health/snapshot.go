@@ -79,7 +79,7 @@ type Host struct {
 	Bypasses bool `json:",omitempty"`
 
 	Unfinished Unfinished `json:",omitzero"`
-	Drift Drift `json:",omitzero"`
+	Drift      Drift      `json:",omitzero"`
 
 	// Only observed for reboots and maintenance.
 	BootID        string   `json:",omitempty"`

@@ -46,6 +46,9 @@ func (o *Options) restore(ctx context.Context) error {
 		return err
 	}
 	defer file.Close()
+	if err := execute.PreferBackupFiles(o.Cluster.Cluster.Controllers(), file); err != nil {
+		return err
+	}
 
 	nodesBefore := cp.State.Objects.Nodes
 	e := execute.New(commandName, hosts, execute.Inputs{Backup: file, KeepVersion: o.KeepVersion})

@@ -10,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -34,20 +36,36 @@ func planFiles(ctx context.Context, cp *controlplane.Scope, file *backup.File) (
 	return all, errors.Join(errs...)
 }
 
-// planFilesOf chooses the files that a controller gets from the backup. If all controllers need the same file, like an
-// encryption key, the backup's version replaces the ones on the host and in the cluster file. Other files, like a
-// server's private key, are only restored if the host would otherwise lack them.
-func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.File) (hostFiles, error) {
-	h := hostFiles{Controller: m}
-	paths := slices.DeleteFunc(slices.Sorted(maps.Keys(file.ConfigFiles)), m.K0s.Creates)
-	shared := machine.Filter(paths, func(path string) bool {
+// PreferBackupFiles removes the files from the controllers' entries that a restore takes from the backup instead. Call it
+// before the restore is planned.
+func PreferBackupFiles(controllers []*config.HostEntry, file *backup.File) error {
+	var problems []error
+	for _, h := range controllers {
+		_, shared := savedFiles(h, file)
+		var err error
+		h.Files, err = machine.WithoutFiles(h.Files, shared)
+		problems = append(problems, machine.Problems(machine.At(h.Conn, err))...)
+	}
+	return cli.Preflight(problems)
+}
+
+// savedFiles returns the paths of the backup's files that k0s doesn't create on a controller. The shared ones have to be
+// the same on all controllers, like an encryption key.
+func savedFiles(h *config.HostEntry, file *backup.File) (paths, shared []string) {
+	instance := k0s.Instance{DataDir: h.DataDirOrDefault()}
+	paths = slices.DeleteFunc(slices.Sorted(maps.Keys(file.ConfigFiles)), instance.Creates)
+	return paths, machine.Filter(paths, func(path string) bool {
 		return slices.ContainsFunc(file.Settings.NeededFiles(), func(needed config.NeededFile) bool {
 			return needed.Path == path && !needed.PerHost()
 		})
 	})
-	if err := m.SkipFiles(shared); err != nil {
-		return h, err
-	}
+}
+
+// planFilesOf chooses the files that a controller gets from the backup. A shared file replaces the one on the host. Other
+// files, like a server's private key, are only restored if the host would otherwise lack them.
+func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.File) (hostFiles, error) {
+	h := hostFiles{Controller: m}
+	paths, shared := savedFiles(m.Entry, file)
 	missing, err := m.Missing(ctx, paths...)
 	if err != nil {
 		return h, err

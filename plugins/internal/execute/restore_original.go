@@ -44,7 +44,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 		})
 	}
 	ours := slices.ContainsFunc(cp.Controllers(), func(m *controlplane.Controller) bool {
-		return cp.Observed(m).EtcdData && m.Starts()
+		return cp.Observed(m).EtcdData && cp.Observed(m).Starts()
 	})
 	if !ours { // otherwise, the controllers in the file respond
 		addresses := []string{lb.Config.Address, e.found.restore.config.VirtualAddress()}

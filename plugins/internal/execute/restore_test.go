@@ -119,3 +119,18 @@ func TestRestoreOnlyAnnouncesTheFilesThatItWrites(t *testing.T) {
 		t.Errorf("got %q, and %q for only the last stage", all, last)
 	}
 }
+
+func TestTheBackupsKeyReplacesTheOneInTheClusterFile(t *testing.T) {
+	const key, own = "/etc/k0s/encryption.yaml", "/etc/k0s/tls.key"
+	settings, err := config.ParseObject([]byte("spec: {api: {extraArgs: {encryption-provider-config: " + key +
+		", tls-private-key-file: " + own + "}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := &backup.File{Settings: settings}
+	file.ConfigFiles = map[string]k0s.ConfigFile{key: {}, own: {}}
+	h := &config.HostEntry{Files: []*config.UploadFile{{Dst: key, Data: "newer"}, {Dst: own, Data: "its own"}}}
+	if err := PreferBackupFiles([]*config.HostEntry{h}, file); err != nil || len(h.Files) != 1 || h.Files[0].Dst != own {
+		t.Errorf("got %v and %d files, want only %s", err, len(h.Files), own)
+	}
+}

@@ -3,7 +3,6 @@ package join
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -12,12 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Workers joins all new workers in parallel, and starts stopped ones. Their token contains the load balancer's
-// address.
+// Workers joins the new ones of these workers in parallel, and starts the others. Their token contains the load
+// balancer's address.
 func Workers(cp *controlplane.Scope, workers []*machine.Machine) step.Step {
-	joining := func() []*machine.Machine {
-		return slices.DeleteFunc(machine.Working(workers), func(m *machine.Machine) bool { return !m.New && m.Active() })
-	}
+	joining := func() []*machine.Machine { return machine.Working(workers) }
 	return step.Step{
 		Skip: step.SkipIfNone(joining, "no new workers"),
 		Detail: func(context.Context) ([]string, error) {

@@ -172,17 +172,17 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool
 	return changed, err
 }
 
-// SkipFiles removes the files with these paths from the host's entry, for the rest of the run.
-func (m *Machine) SkipFiles(paths []string) error {
+// WithoutFiles returns the entries for all of a host's files, except for those with these paths.
+func WithoutFiles(files []*config.UploadFile, paths []string) ([]*config.UploadFile, error) {
 	isListed := func(path string) bool { return slices.Contains(paths, path) }
-	if !slices.ContainsFunc(m.PlannedFiles(), isListed) {
-		return nil
+	if !slices.ContainsFunc(pathsOf(files), isListed) {
+		return files, nil
 	}
 	var kept []*config.UploadFile
-	for _, f := range m.files() {
+	for _, f := range files {
 		copies, err := new(Samples).copies(f)
 		if err != nil {
-			return err
+			return files, err
 		}
 		for _, c := range copies {
 			if !isListed(c.Path) {
@@ -190,8 +190,7 @@ func (m *Machine) SkipFiles(paths []string) error {
 			}
 		}
 	}
-	m.Entry.Files = kept
-	return nil
+	return kept, nil
 }
 
 // Paths returns the paths of the files on the host.

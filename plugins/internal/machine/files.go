@@ -31,9 +31,11 @@ func (m *Machine) files() []*config.UploadFile {
 }
 
 // PlannedFiles returns the paths of all files that the cluster file has for the host.
-func (m *Machine) PlannedFiles() []string {
+func (m *Machine) PlannedFiles() []string { return pathsOf(m.files()) }
+
+func pathsOf(files []*config.UploadFile) []string {
 	var paths []string
-	for _, f := range m.files() {
+	for _, f := range files {
 		names, _ := destinations(f) // CheckFiles reports that
 		if f.IsURL() {
 			names = []string{downloaded(f)}

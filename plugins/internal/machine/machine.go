@@ -172,11 +172,6 @@ func (m *Machine) Installed() bool {
 // Active reports whether k0s's service was running when the host was inspected.
 func (m *Machine) Active() bool { return m.Facts.Services[m.ServiceName()] == "active" }
 
-// Starts reports whether k0s's service was running, or trying to start, when the host was inspected.
-func (m *Machine) Starts() bool {
-	return slices.Contains([]string{"active", "activating"}, m.Facts.Services[m.ServiceName()])
-}
-
 // Stop stops k0s if it was installed when the host was inspected.
 func (m *Machine) Stop(ctx context.Context) error {
 	if !m.Installed() {

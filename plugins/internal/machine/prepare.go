@@ -74,7 +74,6 @@ func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 		if _, err := m.Conn.Output(ctx, command, nil); err != nil {
 			return fmt.Errorf("setting the hostname: %w", err)
 		}
-		m.Facts.Hostname = m.Entry.Hostname
 	}
 	for _, f := range m.files() {
 		s.Report.Host(m.Name()).Update("copying files")

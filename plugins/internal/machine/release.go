@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -178,7 +179,7 @@ func (r *Release) check() []error {
 		case originMember, originCache, originDownload:
 		}
 	}
-	return append(problems, r.checkVersions(installed)...)
+	return append(problems, r.checkVersions(installed, nil)...)
 }
 
 // measure reads and verifies the file in the host's k0sBinaryPath. It reads each file only once.
@@ -198,17 +199,17 @@ func (r *Release) measure(m *Machine) (err error) {
 	return r.verify(m, r.files[file])
 }
 
-// checkVersions returns an error for each host that has the wrong version of k0s.
-func (r *Release) checkVersions(hosts []*Machine) []error {
+// checkVersions returns an error for each host that has the wrong version of k0s. installed has the versions that hosts
+// have got since their inspection.
+func (r *Release) checkVersions(hosts []*Machine, installed map[*Machine]string) []error {
 	want := r.version
 	var problems []error
 	for _, m := range hosts {
-		if want == "" {
-			want = m.Facts.K0sVersion // no version is set, so the first host's counts
-		}
-		if !k0s.SameVersion(m.Facts.K0sVersion, want) {
+		has := cmp.Or(installed[m], m.Facts.K0sVersion)
+		want = cmp.Or(want, has) // if no version is set, the first host's counts
+		if !k0s.SameVersion(has, want) {
 			problems = append(problems, fmt.Errorf("%s: it has k0s %s instead of %s: set one version for all hosts in "+
-				"spec.k0s.version, or one executable in k0sBinaryPath", m.Conn.Name(), m.Facts.K0sVersion, want))
+				"spec.k0s.version, or one executable in k0sBinaryPath", m.Conn.Name(), has, want))
 		}
 	}
 	return problems
@@ -311,6 +312,8 @@ func (r *Release) Source(m *Machine) string {
 // install installs k0s on all new hosts that need it. It returns an error if the new hosts don't have the same version
 // afterwards.
 func (r *Release) install(ctx context.Context, s *Settings) error {
+	var mu sync.Mutex
+	installed := map[*Machine]string{}
 	err := s.EachHost(ctx, r.lacking(), func(ctx context.Context, m *Machine) error {
 		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(r.paths[m])), nil); err != nil {
 			return fmt.Errorf("installing k0s: %w", err)
@@ -319,14 +322,16 @@ func (r *Release) install(ctx context.Context, s *Settings) error {
 			return err
 		}
 		m.K0s.Binary = r.paths[m]
-		var err error
-		m.Facts.K0sVersion, err = m.K0s.Version(ctx)
+		version, err := m.K0s.Version(ctx)
+		mu.Lock()
+		defer mu.Unlock()
+		installed[m] = version
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.checkVersions(FilterNew(r.hosts))...)
+	return errors.Join(r.checkVersions(FilterNew(r.hosts), installed)...)
 }
 
 // fetch copies the k0s binary to a path on the host, or lets the host download it.

@@ -22,9 +22,5 @@ func (m *Machine) Repoint(ctx context.Context, server string) error {
 	if err := service.Stop(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(m.K0s.SetKubeletServer(ctx, server), service.Start(ctx)); err != nil {
-		return err
-	}
-	m.kubelet.server = server
-	return nil
+	return errors.Join(m.K0s.SetKubeletServer(ctx, server), service.Start(ctx))
 }

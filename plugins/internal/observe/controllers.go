@@ -220,7 +220,7 @@ func (o *Controllers) investigate(ctx context.Context, m *observation, id health
 			}
 		})
 	}
-	if !m.Starts() || c.API == nil && c.MemberID != 0 && len(c.Missing) == 0 {
+	if !c.Starts() || c.API == nil && c.MemberID != 0 && len(c.Missing) == 0 {
 		return
 	}
 	asking.Go(func() {

@@ -157,7 +157,9 @@ func (o *Observer) LoadBalancer(cp *controlplane.Scope) *loadbalancer.LoadBalanc
 }
 
 // loadBalancer returns the load balancer with the latest route, and chooses no seed.
-func (o *Observer) loadBalancer() *loadbalancer.LoadBalancer { return o.LoadBalancer(o.withoutSeed(o.state)) }
+func (o *Observer) loadBalancer() *loadbalancer.LoadBalancer {
+	return o.LoadBalancer(o.withoutSeed(o.state))
+}
 
 // Close ends the progress output and closes all connections.
 func (o *Observer) Close() {

@@ -25,6 +25,10 @@ func (c Controller) View(s etcd.State) etcd.View {
 	return s.Views[c.MemberID]
 }
 
+// hasVoted reports whether the host's data is that of a voter. Even if its join hasn't finished, such data can have
+// changes that no other host has.
+func (c Controller) hasVoted(s etcd.State) bool { return c.EtcdData && c.View(s).IsVoter() }
+
 // HasOtherHistory reports whether etcd has a quorum that the host's data isn't a part of. Either its member was removed,
 // or a recovery or restore has separated the two. Starting k0s there isn't safe: the survivor of a recovery tells the
 // previous members that they were removed, and they stop.
@@ -48,7 +52,7 @@ func (c Controller) HasOtherHistory(s etcd.State) bool {
 func (d *diagnosis) notMember(c Controller) *Finding {
 	member, found := c.Member(d.Etcd.Members)
 	voter := found && !member.Idle()
-	joining := c.Token || c.CA != "" && !c.EtcdData && !voter
+	joining := c.Token && (found || !c.hasVoted(d.Etcd)) || c.CA != "" && !c.EtcdData && !voter
 	switch {
 	case d.markedForRemoval(c.Name) && !d.busy() && !c.LostData(d.Etcd): // other commands have to know that
 		return new(d.unfinishedRemoval(c.Name))

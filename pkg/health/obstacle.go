@@ -109,8 +109,9 @@ func firstCommand(actions []Action) string {
 
 // Misplaced returns an error for each of these reachable controllers that doesn't match etcd's members: etcd has
 // another address for it, or has removed its member.
-func Misplaced(controllers []Controller, members []etcd.Member, selection Selection) []error {
+func Misplaced(s *Snapshot, controllers []Controller, members []etcd.Member) []error {
 	var problems []error
+	selection := s.Selection
 	for _, c := range controllers {
 		if _, found := etcd.ByAddress(members, c.Address); found {
 			continue
@@ -126,7 +127,7 @@ func Misplaced(controllers []Controller, members []etcd.Member, selection Select
 			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
 				"run `%s`. Otherwise, correct privateAddress in the cluster file",
 				c.ID, strings.Join(members[i].PeerURLs, ", "), c.Address, selection.Suggest("kubectl ha-update")))
-		case c.HasJoined(): // k0s can't join with old data
+		case c.HasJoined() || c.hasVoted(s.Etcd): // k0s can't join with old data
 			eject := selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", c.Address))
 			problems = append(problems, fmt.Errorf("%s: found the data of an etcd member that the cluster no longer has: "+
 				"run `%s` first", c.ID, eject))

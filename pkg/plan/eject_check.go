@@ -147,7 +147,7 @@ func (e *ejection) chooseRemaining() {
 	inMaintenance := slices.DeleteFunc(health.InMaintenance(s), func(f health.Finding) bool {
 		return r.Replacement == "" && !e.targetWorks() || slices.Contains(f.Hosts, r.Member.Argument())
 	})
-	e.refuse(slices.Concat(health.Misplaced(e.remaining, members, s.Selection), health.NotServing(s, working...),
+	e.refuse(slices.Concat(health.Misplaced(s, e.remaining, members), health.NotServing(s, working...),
 		inMaintenance.Errors())...)
 }
 
@@ -164,7 +164,7 @@ func (e *ejection) checkPreviousMembers() {
 		return c.Starts() && c.HasOtherHistory(s.Etcd) && (isSurvivor || wasSurvivor)
 	})
 	if len(previous) > 0 && len(previous) >= etcd.Quorum(etcd.Voters(previous[0].View(s.Etcd).Members)) {
-		e.refuse(health.Misplaced(previous, s.Etcd.Members, s.Selection)...)
+		e.refuse(health.Misplaced(s, previous, s.Etcd.Members)...)
 	}
 }
 

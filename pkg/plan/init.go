@@ -169,7 +169,7 @@ func (stage *Stage) findMembers(s *health.Snapshot, seed controller, controllers
 // hosts are unreachable, because they would look like members that aren't in the file.
 func (stage *Stage) compareMembers(s *health.Snapshot, controllers []controller, members []etcd.Member,
 	complete bool) []error {
-	problems := health.Misplaced(controllers, members, s.Selection)
+	problems := health.Misplaced(s, controllers, members)
 	if len(problems) > 0 || !complete {
 		return problems
 	}

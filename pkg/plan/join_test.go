@@ -83,6 +83,11 @@ func joinCases() goalCases {
 			c := d.cp(2)
 			c.CA, c.EtcdData, c.Token = draftCA, true, true
 		}, []string{"join(cp2)", "affects(cp2)"}},
+		"it had already become a voter": {1, 1, func(d draft) {
+			c := d.cp(2)
+			c.CA, c.EtcdData, c.Token = draftCA, true, true
+			c.Stored = &etcd.View{Status: etcd.Status{ID: draftMember(2).ID}, Members: []etcd.Member{draftMember(2), draftMember(9)}}
+		}, []string{"refuse", "ha-eject"}},
 	}
 }
 

@@ -154,7 +154,7 @@ func raiseQuota(s *health.Snapshot, stage *Stage) {
 		return
 	}
 	members := s.Etcd.Members
-	stage.refuse(append(sshProblems(unreachable(s)), health.Misplaced(reachable(s), members, s.Selection)...)...)
+	stage.refuse(append(sshProblems(unreachable(s)), health.Misplaced(s, reachable(s), members)...)...)
 	if len(stage.Problems) == 0 { // unreachable and misplaced controllers would look like members that aren't in the file
 		for _, m := range otherVoters(reachable(s), members) {
 			stage.refuse(fmt.Errorf("controller %s needs the new quota, too: add %s to the cluster file", m.Argument(),

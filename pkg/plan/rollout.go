@@ -48,7 +48,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 	if stage.Scope.Members == nil {
 		return stage, voters
 	}
-	stage.refuse(health.Misplaced(reachable(s), stage.Scope.Members, s.Selection)...)
+	stage.refuse(health.Misplaced(s, reachable(s), stage.Scope.Members)...)
 	join := s.Selection.Suggest("kubectl ha-join")
 	if len(stage.Problems) == 0 { // unreachable and misplaced controllers would look like members that aren't in the file
 		for _, m := range otherVoters(voters, stage.Scope.Members) {

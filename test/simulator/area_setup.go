@@ -206,7 +206,7 @@ func (r *run) awaitAPI(started []*host) error {
 	observed := filter(r.state.Controllers, func(c health.Controller) bool {
 		return slices.Contains(r.controllers, r.find(c.ID))
 	})
-	if problems := health.Misplaced(observed, r.members, r.state.Selection); len(problems) > 0 {
+	if problems := health.Misplaced(r.state, observed, r.members); len(problems) > 0 {
 		return errors.Join(problems...)
 	}
 	return r.each(filter(started, r.isVoter), r.awaitReady)

@@ -57,7 +57,7 @@ func (cp *Scope) ReadMembers(ctx context.Context) error {
 	for _, m := range cp.Controllers() {
 		observed = append(observed, cp.Observed(m))
 	}
-	if problems := health.Misplaced(observed, list, cp.Selection); len(problems) > 0 {
+	if problems := health.Misplaced(cp.State, observed, list); len(problems) > 0 {
 		return errors.Join(problems...)
 	}
 	return cp.setMembers(list)

@@ -112,7 +112,7 @@ func TestPendingHooks(t *testing.T) {
 	w.Hosts["10.10.0.2"].Files[pendingHooks] = ""
 	hosts := w.Machines()
 	if first, second := hosts[0].Observed().Unfinished.Hooks, hosts[1].Observed().Unfinished.Hooks; !first || second {
-		t.Errorf("got HooksPending %t and %t, want it only on the first host", first, second)
+		t.Errorf("got pending hooks %t and %t, want them only on the first host", first, second)
 	}
 	if err := machine.RunHooks(w.Settings, hosts[:1], "after").Run(t.Context()); err != nil {
 		t.Fatal(err)

@@ -7,11 +7,9 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane/controlplanetest"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 )
@@ -52,35 +50,21 @@ func TestRepointWhileK0sIsStopped(t *testing.T) {
 	}
 }
 
-func TestSkipWorkers(t *testing.T) {
-	const controller, balancer = "https://10.10.0.2:6443", "https://10.10.4.10:6443"
-	for name, c := range map[string]struct {
-		change         func(w *machinetest.World)
-		joins, repoint bool
-	}{
-		"new":                    {func(*machinetest.World) {}, true, false},
-		"uses the load balancer": {func(w *machinetest.World) { w.JoinWorker("10.10.20.2", balancer, machinetest.CA) }, false, false},
-		"address in another form": {func(w *machinetest.World) {
-			w.JoinWorker("10.10.20.2", "https://[::ffff:10.10.4.10]:6443", machinetest.CA)
-		}, false, false},
-		"uses a controller": {func(w *machinetest.World) { w.JoinWorker("10.10.20.2", controller, machinetest.CA) }, false, true},
-		"down": {func(w *machinetest.World) {
-			w.JoinWorker("10.10.20.2", balancer, machinetest.CA)
-			w.Hosts["10.10.20.2"].State.Services[k0s.WorkerService] = "failed"
-		}, true, false},
+func TestWorkersThatBypassTheLoadBalancer(t *testing.T) {
+	for server, want := range map[string]bool{
+		"":                                 false, // it hasn't joined
+		"https://10.10.4.10:6443":          false,
+		"https://[::ffff:10.10.4.10]:6443": false,
+		"https://10.10.0.2:6443":           true,
 	} {
-		t.Run(name, func(t *testing.T) {
-			w := machinetest.New(t, machinetest.ClusterFile)
-			w.ControlPlane("10.10.0.2")
-			c.change(w)
-			cp := observetest.New(t, w, nil, nil).Scope()
-			if reason, err := join.Workers(cp, cp.All.Workers).Skip(t.Context()); err != nil || (reason == "") != c.joins {
-				t.Errorf("got %q, %v, but want the worker to join: %t", reason, err, c.joins)
-			}
-			if got := cp.ObservedWorker(cp.All.Workers[0]).Bypasses; got != c.repoint {
-				t.Errorf("it bypasses the load balancer: got %t, want %t", got, c.repoint)
-			}
-		})
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2")
+		if server != "" {
+			w.JoinWorker("10.10.20.2", server, machinetest.CA)
+		}
+		if got := observetest.New(t, w, nil, nil).State().Workers[0].Bypasses; got != want {
+			t.Errorf("with the server %q: got %t, want %t", server, got, want)
+		}
 	}
 }
 

@@ -93,8 +93,8 @@ func (w *world) change(t *testing.T, action, address string) {
 // withProgram sets spec.command.
 func (w *world) withProgram(t *testing.T, text string) {
 	t.Helper()
-	w.File.LoadBalancer.Command = filepath.Join(filepath.Dir(w.servers), "change")
-	if err := os.WriteFile(w.File.LoadBalancer.Command, []byte(text), 0o700); err != nil {
+	w.cp.File.LoadBalancer.Command = filepath.Join(filepath.Dir(w.servers), "change")
+	if err := os.WriteFile(w.cp.File.LoadBalancer.Command, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -275,7 +275,7 @@ func TestCheck(t *testing.T) {
 		"running cluster, nothing is forwarded": {true, func(*testing.T, *world) {}, []string{"ports 6443, 8132 and 9443", "10.10.1.2", "10.10.2.2"}},
 		"program isn't executable": {false, func(t *testing.T, w *world) {
 			w.withProgram(t, program)
-			if err := os.Chmod(w.File.LoadBalancer.Command, 0o600); err != nil {
+			if err := os.Chmod(w.cp.File.LoadBalancer.Command, 0o600); err != nil {
 				t.Error(err)
 			}
 		}, []string{"spec.command of the LoadBalancer: "}},

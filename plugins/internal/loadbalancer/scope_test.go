@@ -33,15 +33,15 @@ func scopeOf(t *testing.T, w *machinetest.World, api *kube.Cluster, planned plan
 		state.Controllers, all.Listed = append(state.Controllers, c), append(all.Listed, m)
 	}
 	planned.Seed = plan.Seed(state, plan.Host{})
-	scope := func() *controlplane.Scope {
+	scope := func(planned plan.Scope) *controlplane.Scope {
 		cp, err := controlplane.NewScope(w.Settings, w.File, state, all, planned)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return cp
 	}
-	state.Route = FindRoute(t.Context(), scope())
-	return scope()
+	state.Route = FindRoute(t.Context(), scope(plan.Scope{Seed: planned.Seed}))
+	return scope(planned)
 }
 
 // leavingScope returns the scope of a stage that removes a controller.

@@ -252,7 +252,7 @@ func (s *site) replaceFollower(by string) {
 		s.t.Error("a dry run must show the join")
 	}
 	s.underLoad(func() {
-		s.killedAt(draining, haEject, args...)
+		s.killedAt("drain-load-balancer", haEject, args...)
 		s.eject(0, args...)
 	})
 	s.checkEjected(follower, without(guide, follower)...)

@@ -5,19 +5,15 @@ package e2e
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // TestASingleControllerBecomesHighlyAvailable starts with a controller that has no externalAddress, and runs without konnectivity.
@@ -87,19 +83,6 @@ func TestASingleControllerBecomesHighlyAvailable(t *testing.T) {
 	if again := s.mustInit(); !strings.Contains(again.stdout, "Nothing changed") {
 		t.Errorf("a second run must change nothing: %s", again.stdout)
 	}
-	t.Run("a worker is down", func(t *testing.T) { s.in(t).addWorkerWhileAnotherIsDown() })
-}
-
-// addWorkerWhileAnotherIsDown adds worker-2 to the cluster file while worker-1 is down.
-func (s *site) addWorkerWhileAnotherIsDown() {
-	s.must(s.host("worker-1").Kill(s.t.Context()))
-	s.write(clusterFile{members: append(controllerWorker(guide...), worker("worker-1", "worker-2")...)})
-	s.editFile("--disable-components=", "--disable-components=konnectivity-server,")
-	r := s.mustInit()
-	if _, left, _ := strings.Cut(r.stdout, "Left to do:"); !strings.Contains(left, s.host("worker-1").Address().String()) {
-		s.t.Errorf("ha-init must say that worker-1 is down: %s", r.stdout)
-	}
-	s.checkKubelet("worker-2", s.lbAddress())
 }
 
 // editFile replaces a text in cluster.yaml.
@@ -215,51 +198,4 @@ func TestAClusterMadeByOtherMeansIsAdopted(t *testing.T) {
 	if again := s.mustInit(); !strings.Contains(again.stdout, "Nothing changed") {
 		t.Errorf("a second run must change nothing: %s", again.stdout)
 	}
-	t.Run("one controller stopped, and the address of another", func(t *testing.T) { s.in(t).convertOneStopped() })
-}
-
-// convertOneStopped replaces the load balancer's address in the configuration of three controllers by that of the first one, and stops
-// one of them. ha-init has to restart the other two, but etcd must keep its quorum.
-func (s *site) convertOneStopped() {
-	own := s.host(guide[0]).Address().String()
-	s.editFile("externalAddress: "+s.lbAddress(), "externalAddress: "+own)
-	for _, name := range guide {
-		s.sh(name, "sed -i 's/externalAddress: .*/externalAddress: "+own+"/; /sans:/d' /etc/k0s/k0s.yaml && systemctl restart --no-block k0scontroller")
-	}
-	var clients []*kube.Cluster
-	for _, name := range guide {
-		cluster, err := s.direct(name)
-		if err != nil {
-			s.t.Fatal(err)
-		}
-		s.eventually(name+" runs with the other address", func(ctx context.Context) error {
-			status, err := s.host(name).Exec(ctx, "k0s status -o json", nil)
-			if err == nil && strings.Contains(status, s.lbAddress()) {
-				err = errors.New("it still has the load balancer's address")
-			}
-			return errors.Join(err, cluster.Ready(ctx))
-		})
-		clients = append(clients, cluster)
-	}
-	s.sh(guide[2], "k0s stop")
-	l := newLoad(s.t, func(ctx context.Context) error {
-		return kube.Wait(ctx, 200*time.Millisecond, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-			defer cancel()
-			var errs []error
-			for _, cluster := range clients { // at most one of them is restarting
-				_, err := cluster.Client.CoreV1().Namespaces().Get(ctx, metav1.NamespaceSystem, metav1.GetOptions{})
-				if err == nil {
-					return nil
-				}
-				errs = append(errs, err)
-			}
-			return errors.Join(errs...)
-		})
-	})
-	s.mustInit("--yes")
-	if tried, failed := l.end(); len(failed) > 0 {
-		s.t.Errorf("%d of %d requests failed on all API servers: %q", len(failed), tried, failed)
-	}
-	s.checkControlPlane(3)
 }

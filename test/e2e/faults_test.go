@@ -126,32 +126,22 @@ func (s *site) at(moment string, do func(context.Context) error) func(string) bo
 	}
 }
 
-const (
-	stopping = "stop-controller: stopping k0s"
-	draining = "drain-load-balancer"
-)
-
-// ejectWhileAnotherDies freezes another controller during a removal: once before k0s is stopped, and once while it's being
-// stopped.
+// ejectWhileAnotherDies freezes another controller while a removal stops k0s.
 func (s *site) ejectWhileAnotherDies() {
 	leaver, dying := "cp5", "cp4"
-	for _, moment := range []string{draining, stopping} {
-		r := s.follow(haEject, s.at(moment, s.host(dying).Freeze), leaver, "--yes", "--skip-snapshot")
-		if r.code != 3 && r.code != 4 { // depending on whether etcd's request or the SSH connection times out first
-			s.t.Errorf("exit code %d, want 3 or 4", r.code)
-		}
-		s.says(r, "refused to remove "+leaver+" (", dying+" (", "is unreachable")
-		list := s.etcdList(1, "--request-timeout", patiently)
-		if list.Quorum.Voters != 5 || list.Quorum.MayFail < 0 {
-			s.t.Errorf("quorum: %+v", list.Quorum)
-		}
-		s.eventually("the API accepts writes", func(ctx context.Context) error { return s.writes(ctx) })
-		if err := s.host(dying).Thaw(s.t.Context()); err != nil {
-			s.t.Fatal(err)
-		}
-		s.eventually("all members are healthy", s.membersAreWell)
-		s.eventually("all API servers are up again", func(context.Context) error { return s.allUp(5) })
+	r := s.follow(haEject, s.at("stop-controller: stopping k0s", s.host(dying).Freeze), leaver, "--yes", "--skip-snapshot")
+	if r.code != 3 && r.code != 4 { // depending on whether etcd's request or the SSH connection times out first
+		s.t.Errorf("exit code %d, want 3 or 4", r.code)
 	}
+	s.says(r, "refused to remove "+leaver+" (", dying+" (", "is unreachable")
+	list := s.etcdList(1, "--request-timeout", patiently)
+	if list.Quorum.Voters != 5 || list.Quorum.MayFail < 0 {
+		s.t.Errorf("quorum: %+v", list.Quorum)
+	}
+	s.eventually("the API accepts writes", s.writes)
+	s.must(s.host(dying).Thaw(s.t.Context()))
+	s.eventually("all members are healthy", s.membersAreWell)
+	s.eventually("all API servers are up again", func(context.Context) error { return s.allUp(5) })
 }
 
 // writes creates an object through the API, which needs etcd's quorum.

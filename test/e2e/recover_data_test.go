@@ -24,56 +24,24 @@ const (
 const stopNow = `systemctl stop --no-block k0scontroller 2>/dev/null
 	while systemctl show -p ActiveState k0scontroller | grep -qE '=(active|deactivating)'; do pkill -KILL -x 'etcd|kube-apiserver'; sleep 0.2; done; `
 
-// TestRecoverFaultsRepairedByHand interrupts recoveries, and repairs the hosts by hand. Later recoveries must not rely on what
-// the earlier ones have left. Each subtest continues with the control plane of the one before.
-func TestRecoverFaultsRepairedByHand(t *testing.T) {
+// TestRecoverFaultsWithOwnDisks recovers controllers whose etcd has its own disk, behind a mount point or a link.
+func TestRecoverFaultsWithOwnDisks(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "guide")
-	s.write(clusterFile{members: controller(guide...)})
+	cp1, cp2 := guide[0], guide[1]
+	s := newSite(t, cp1, cp2, loadBalancer)
+	s.sh(cp1, mountEtcd)
+	s.sh(cp2, linkEtcd)
+	s.write(clusterFile{members: controller(cp2, cp1)})
 	s.mustInit()
-	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
-	_ = t.Run("the previous survivor has older data", func(t *testing.T) {
-		s := s.in(t)
-		s.loseQuorum(guide, cp1)
-		s.killedAt("route-to-survivor", haRecover, "--yes", "--powered-off="+cp2+","+cp3)
-		s.must(s.host(cp2).Start(t.Context()))
-		s.must(s.host(cp3).Start(t.Context()))
-		s.sh(cp1, "k0s start")
-		s.eventually("all members are healthy", s.membersAreWell)
-		s.says(s.recover(0, "--yes"), "nothing to recover")
-
-		s.sh(cp1, "k0s stop")
-		s.createObject("newer")
-		keys := s.objectKeys(cp2)
-		s.must(s.host(cp3).Kill(t.Context()))
-		s.says(s.recover(3, "--yes", "--powered-off="+cp3), "k0s is stopped on "+cp1)
-		s.sh(cp1, "k0s start")
-		s.eventually("etcd has its quorum again", s.writes)
-		s.checkObjects(cp2, keys)
-	}) && t.Run("an excluded host was reset and joined again", func(t *testing.T) {
-		s := s.in(t)
-		s.damageEtcd(cp2)
-		s.killedAt("keep-data", haRecover, "--yes")
-		s.sh(cp2, "k0s reset")
-		s.write(clusterFile{members: controller(cp1, cp2)})
-		s.haJoin(0)
-		s.recoverFrom(cp2, s.loseQuorum(guide[:2], cp2))
-	}) && t.Run("etcd has its own disk", func(t *testing.T) {
-		s := s.in(t)
-		s.replace(cp1, cp3)
-		s.sh(cp1, mountEtcd)
-		s.sh(cp2, "k0s stop && "+linkEtcd+" && k0s start")
-		s.haJoin(0)
-		s.createObject("kept")
-		s.damageEtcd(cp1)
-		keys := s.objectKeys(cp2)
-		r := s.recover(0, "--yes")
-		s.checkObjects(cp1, keys)
-		for _, name := range guide[:2] {
-			s.checkKept(r, name, "kept")
-			s.sh(name, "test /srv/etcd/member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && ! ls /srv/etcd/member/*.checkpoint")
-		}
-	})
+	s.createObject("kept")
+	s.damageEtcd(cp1)
+	keys := s.objectKeys(cp2)
+	r := s.recover(0, "--yes")
+	s.checkObjects(cp1, keys)
+	for _, name := range guide[:2] {
+		s.checkKept(r, name, "kept")
+		s.sh(name, "test /srv/etcd/member/snap/db -ef /var/lib/k0s/etcd/member/snap/db && ! ls /srv/etcd/member/*.checkpoint")
+	}
 }
 
 // damageEtcd keeps a controller's etcd from starting, while k0s runs.

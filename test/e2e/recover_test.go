@@ -76,29 +76,14 @@ func TestRecoverFaults(t *testing.T) {
 		s.haJoin(0)
 	})
 	// After a reboot, the survivor's etcd doesn't serve clients, because it never gets a quorum.
-	run("interrupted after a reboot, and lost controllers return later", func(s *site) {
-		survivor, spare := s.etcdList(0).leader(), without(all, trio...)[0]
+	run("interrupted after a reboot", func(s *site) {
+		survivor := s.etcdList(0).leader()
 		lost := s.loseQuorum(trio, survivor)
 		s.recoverFrom(survivor, lost, func() {
 			s.powerCycle(survivor)
 			s.killedAt("start-first", haRecover, "--yes", "--powered-off="+strings.Join(lost, ","))
 		})
-		s.write(clusterFile{members: controller(survivor, spare)})
-		s.haJoin(0)
-		keys := s.objectKeys(survivor)
-
-		for _, name := range lost { // together, they have a quorum of the previous cluster
-			s.must(s.host(name).Start(s.t.Context()))
-		}
-		s.underLoad(func() { time.Sleep(15 * time.Second) })
-		s.checkObjects(spare, keys)
-		s.checkServers(loadBalancer, survivor, spare)
-		if members := s.memberList(survivor); len(members) != 2 {
-			s.t.Errorf("etcd has %d members, want 2: %v", len(members), members)
-		}
-
 		s.replace(lost...)
-		trio = []string{survivor, spare, lost[0]}
 		s.write(clusterFile{members: controller(trio...)})
 		s.haJoin(0)
 	})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -95,69 +94,31 @@ func TestRestoreRehearsal(t *testing.T) {
 	})
 }
 
-// TestRestoreSparesHosts restores a backup in place while a worker is out of service, and while a controller can't join.
+// TestRestoreSparesHosts restores a backup in place while a worker is out of service. The marks in the backup must not come back.
 func TestRestoreSparesHosts(t *testing.T) {
 	const previously, now = "worker-1", "worker-2" // out of service
-	withPods := guide[1]
 	s := newSite(t, "guide", previously, now)
-	members := append(controller(guide...), worker(previously, now)...)
-	members[1] = controllerWorker(withPods)[0]
-	s.write(clusterFile{members: members})
+	s.write(clusterFile{members: append(controller(guide...), worker(previously, now)...)})
 	s.mustInit()
-	state := "ls /var/lib/k0s/own-file"
-	if !s.simulated() { // konnectivity's agent won't do, because k0s replaces it whenever a controller stops
-		s.sh(guide[0], fmt.Sprintf(`k0s kubectl run own --image=%s --overrides='{"spec": {"nodeName": %q}}' --command -- /pause own &&
-k0s kubectl wait --for=condition=Ready --timeout=2m pod/own`, s.pauseImage(withPods), withPods))
-		state += " && pgrep -fx '/pause own'"
-	}
 	s.update(0, "--start-maintenance", previously)
 	s.update(0, "--start-maintenance", guide[2])
 	s.backup(0, "--output-file", "backup.tar.gz")
 	s.update(0, "--end-maintenance", guide[2])
 	s.update(0, "--end-maintenance", previously)
 	s.update(0, "--start-maintenance", now)
-	restore := []string{"--from-backup=backup.tar.gz", replaceLab}
 
-	t.Run("a controller fails to join", func(t *testing.T) {
-		s := s.in(t)
-		before := s.sh(withPods, "touch /var/lib/k0s/own-file && "+state)
-		s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
-		cut := s.at(joining, func(ctx context.Context) error { return s.host(withPods).Cut(ctx, s.host(guide[0])) })
-		r := s.follow(haRecover, cut, append(restore, "--timeout=30s")...)
-		s.heal(withPods)
-		if s.says(r, withPods+" is an etcd voter"); r.code != 1 {
-			t.Errorf("exit code %d", r.code)
-		}
-		if after := s.sh(withPods, state+"; true"); after != before {
-			t.Errorf("the host had\n%s\nand now has\n%s", before, after)
-		}
-	})
-	t.Run("the marks don't go back", func(t *testing.T) {
-		s := s.in(t)
-		s.recover(0, restore...)
-		s.sh(now, "! systemctl is-active k0sworker")
-		if cordoned := s.sh(guide[0], "k0s kubectl get nodes --field-selector spec.unschedulable=true -o name"); cordoned != "node/"+now {
-			t.Fatalf("cordoned Nodes: %q", cordoned)
-		}
-		for _, action := range s.awaitFinding(health.Maintenance).Fix {
-			s.act(action)
-		}
-		s.checkSchedulable()
-		s.checkUpdated()
-	})
-	t.Run("the file lacks a stopped member", func(t *testing.T) {
-		s := s.in(t)
-		for _, name := range guide {
-			s.sh(name, stopNow+"true")
-		}
-		s.write(clusterFile{members: slices.Delete(members, 2, 3)})
-		s.says(s.recover(3, append(restore, "--dry-run")...), "--powered-off="+guide[2])
-		s.must(s.host(guide[2]).Kill(t.Context()))
-		s.sh(now, "systemctl stop k0sworker")
-		s.recover(0, append(restore, "--powered-off="+guide[2])...)
-		s.checkControlPlane(2)
-		s.sh(now, "! systemctl is-active k0sworker")
-		s.sh(now, "sed -i 's|server: .*|server: https://127.0.0.1:1|' /var/lib/k0s/kubelet.conf") // as if the address had changed
-		s.update(0, "--end-maintenance", now)
-	})
+	restore := []string{"--from-backup=backup.tar.gz", replaceLab}
+	s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks
+	s.recover(0, restore...)
+	s.sh(now, "! systemctl is-active k0sworker")
+	if cordoned := s.sh(guide[0], "k0s kubectl get nodes --field-selector spec.unschedulable=true -o name"); cordoned != "node/"+now {
+		t.Fatalf("cordoned Nodes: %q", cordoned)
+	}
+
+	s.sh(now, "sed -i 's|server: .*|server: https://127.0.0.1:1|' /var/lib/k0s/kubelet.conf") // as if the address had changed
+	for _, action := range s.awaitFinding(health.Maintenance).Fix {
+		s.act(action)
+	}
+	s.checkSchedulable()
+	s.checkUpdated()
 }

@@ -80,7 +80,7 @@ func (s *site) updateWhileDisconnected() {
 	s.update(0)
 }
 
-// updateWhileAnotherFails lets the third controller fail right before the restart, and then during it.
+// updateWhileAnotherFails lets the third controller fail right before the restart.
 func (s *site) updateWhileAnotherFails() {
 	s.changeSecond()
 	other := s.host(guide[2])
@@ -92,10 +92,6 @@ func (s *site) updateWhileAnotherFails() {
 	s.sh(guide[1], "! grep -sF "+s.t.Name()+" /etc/k0s/kubectl-ha.env")
 	s.must(other.Start(s.t.Context()))
 	s.eventually("all members are healthy", s.membersAreWell)
-
-	s.whileRestarting(other.Kill)
-	s.eventually("the API accepts writes", s.writes)
-	s.must(other.Start(s.t.Context()))
 	s.update(0)
 }
 

@@ -36,8 +36,8 @@ func planFiles(ctx context.Context, cp *controlplane.Scope, file *backup.File) (
 	return all, errors.Join(errs...)
 }
 
-// PreferBackupFiles removes the files from the controllers' entries that a restore takes from the backup instead. Call it
-// before the restore is planned.
+// PreferBackupFiles removes the files from the controllers' entries that a restore takes from the backup instead.
+// Call it before the restore is planned.
 func PreferBackupFiles(controllers []*config.HostEntry, file *backup.File) error {
 	var problems []error
 	for _, h := range controllers {
@@ -61,8 +61,8 @@ func savedFiles(h *config.HostEntry, file *backup.File) (paths, shared []string)
 	})
 }
 
-// planFilesOf chooses the files that a controller gets from the backup. A shared file replaces the one on the host. Other
-// files, like a server's private key, are only restored if the host would otherwise lack them.
+// planFilesOf chooses the files that a controller gets from the backup. A shared file replaces the one on the host.
+// Other files, like a server's private key, are only restored if the host would otherwise lack them.
 func planFilesOf(ctx context.Context, m *controlplane.Controller, file *backup.File) (hostFiles, error) {
 	h := hostFiles{Controller: m}
 	paths, shared := savedFiles(m.Entry, file)

@@ -132,8 +132,8 @@ func prepareJoin(ctx context.Context, cp *controlplane.Scope, newcomers []*contr
 	})
 }
 
-// moveJoinData moves aside the etcd data that an unfinished join has left on a host, if there is any. It doesn't delete the
-// data, because the member may have become a voter without its files showing that. k0s must be stopped.
+// moveJoinData moves aside the etcd data that an unfinished join has left on a host, if there is any. The member may
+// have become a voter without its files showing that, so the data stays on the disk. k0s must be stopped.
 func moveJoinData(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller) error {
 	if found, err := m.K0s.HasEtcdData(ctx); err != nil || !found {
 		return err

@@ -9,7 +9,8 @@ import (
 
 // RestartWorker returns the restart of k0s on a worker. Its pods keep running, unless the caller adds a drain.
 func RestartWorker(m *machine.Machine) *Rollout {
-	return &Rollout{Host: Host{Name: m.Name()}, Change: Change{Apply: step.Step{Title: "restarting k0s", Run: m.RestartK0s}}}
+	restart := step.Step{Title: "restarting k0s", Run: m.RestartK0s}
+	return &Rollout{Host: Host{Name: m.Name()}, Change: Change{Apply: restart}}
 }
 
 // Repoint returns a Change.Apply that restarts a worker's k0s with another URL of the API.

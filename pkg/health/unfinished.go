@@ -7,7 +7,7 @@ import (
 )
 
 // Unfinished is the record of the work that commands have begun on a host, and that its other facts don't show. The host
-// stores each part next to what the part is about, so a manual repair also removes the part. See decision 3.
+// stores each part next to its subject, so `k0s reset` voids Update and Checkpoint. See decision 3.
 type Unfinished struct {
 	// Hooks says that a command has begun to set up the host, but hasn't run its "after" hooks.
 	Hooks bool `json:",omitempty"`

@@ -199,13 +199,13 @@ func (r *Release) measure(m *Machine) (err error) {
 	return r.verify(m, r.files[file])
 }
 
-// checkVersions returns an error for each host that has the wrong version of k0s. installed has the versions that hosts
-// have got since their inspection.
-func (r *Release) checkVersions(hosts []*Machine, installed map[*Machine]string) []error {
+// checkVersions returns an error for each host that has the wrong version of k0s. fetched has the versions of the
+// binaries that were installed after the inspection.
+func (r *Release) checkVersions(hosts []*Machine, fetched map[*Machine]string) []error {
 	want := r.version
 	var problems []error
 	for _, m := range hosts {
-		has := cmp.Or(installed[m], m.Facts.K0sVersion)
+		has := cmp.Or(fetched[m], m.Facts.K0sVersion)
 		want = cmp.Or(want, has) // if no version is set, the first host's counts
 		if !k0s.SameVersion(has, want) {
 			problems = append(problems, fmt.Errorf("%s: it has k0s %s instead of %s: set one version for all hosts in "+
@@ -313,7 +313,7 @@ func (r *Release) Source(m *Machine) string {
 // afterwards.
 func (r *Release) install(ctx context.Context, s *Settings) error {
 	var mu sync.Mutex
-	installed := map[*Machine]string{}
+	fetched := map[*Machine]string{}
 	err := s.EachHost(ctx, r.lacking(), func(ctx context.Context, m *Machine) error {
 		if _, err := m.Conn.Output(ctx, shell.Exec("mkdir", "-p", path.Dir(r.paths[m])), nil); err != nil {
 			return fmt.Errorf("installing k0s: %w", err)
@@ -325,13 +325,13 @@ func (r *Release) install(ctx context.Context, s *Settings) error {
 		version, err := m.K0s.Version(ctx)
 		mu.Lock()
 		defer mu.Unlock()
-		installed[m] = version
+		fetched[m] = version
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	return errors.Join(r.checkVersions(FilterNew(r.hosts), installed)...)
+	return errors.Join(r.checkVersions(FilterNew(r.hosts), fetched)...)
 }
 
 // fetch copies the k0s binary to a path on the host, or lets the host download it.

@@ -118,7 +118,7 @@ func (o *Observer) AddController(ctx context.Context, address netip.Addr) {
 // AddWorker adds an inspected worker to the state. The observer closes its connection.
 func (o *Observer) AddWorker(m *machine.Machine) {
 	o.workers = append(o.workers, m)
-	o.state.Workers = append(o.state.Workers, m.ObservedWorker(o.state.Objects.Nodes, o.loadBalancer().Config))
+	o.state.Workers = append(o.state.Workers, m.ObservedWorker(o.state.Objects.Nodes, o.routedBalancer().Config))
 }
 
 // State returns the latest state.
@@ -156,8 +156,8 @@ func (o *Observer) LoadBalancer(cp *controlplane.Scope) *loadbalancer.LoadBalanc
 	return o.Balancers.For(cp)
 }
 
-// loadBalancer returns the load balancer with the latest route, and chooses no seed.
-func (o *Observer) loadBalancer() *loadbalancer.LoadBalancer {
+// routedBalancer returns the load balancer with the latest route, and chooses no seed.
+func (o *Observer) routedBalancer() *loadbalancer.LoadBalancer {
 	return o.LoadBalancer(o.withoutSeed(o.state))
 }
 

@@ -39,7 +39,7 @@ func (o *Observer) settle(ctx context.Context) error {
 	if k0sconfig.Disables(cp, controlplane.Konnectivity) {
 		o.state.Route.WithoutKonnectivity = true
 	}
-	lb := o.loadBalancer()
+	lb := o.routedBalancer()
 	lb.FindCertificates(o.state.Identity())
 	lb.FindDown(ctx)
 	o.complete()
@@ -81,7 +81,7 @@ func (o *Observer) observeControlPlane(ctx context.Context) {
 	for _, m := range machine.Filter(o.Controllers.all, isReachable) {
 		m.PrefetchStatus()
 	}
-	objects, endpoint, lb := health.UnknownObjects(), &health.Endpoint{}, o.loadBalancer()
+	objects, endpoint, lb := health.UnknownObjects(), &health.Endpoint{}, o.routedBalancer()
 	var asking sync.WaitGroup
 	asking.Go(func() { endpoint.Balancers = lb.Health(ctx) })
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })

@@ -13,7 +13,7 @@ func RestartWorker(m *machine.Machine) *Rollout {
 	return &Rollout{Host: Host{Name: m.Name()}, Change: Change{Apply: restart}}
 }
 
-// Repoint returns a Change.Apply that restarts a worker's k0s with another URL of the API.
+// Repoint returns the step that restarts a worker's k0s with another URL of the API.
 func Repoint(m *machine.Machine, server string) step.Step {
 	return step.Step{Title: "changing its API server", Run: func(ctx context.Context) error {
 		return m.At(m.Repoint(ctx, server))

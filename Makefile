@@ -20,7 +20,7 @@ GORELEASER := $(GO) run github.com/goreleaser/goreleaser/v2@v2.16.0
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off)
 export CGO_ENABLED := 0
 # kubectl finds plugins by the names of their executables. They're all links to the same one.
-PLUGINS := ha_init ha_join ha_eject ha_update ha_status ha_backup ha_recover ha_reset etcd_members
+PLUGINS := ha_init ha_join ha_eject etcd_members
 
 .PHONY: help
 help: ## List the targets
@@ -120,7 +120,7 @@ torture: ## Run the slow end-to-end tests
 	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(TORTURE)'"
 
 .PHONY: incidents
-incidents: ## Break a control plane in many ways, and run the fix that ha-status prints (INCIDENT='part of a name')
+incidents: ## Break a control plane in many ways, and run the fix that ha status prints (INCIDENT='part of a name')
 	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run 'TestIncidents/$(INCIDENT)'"
 
 .PHONY: endurance
@@ -150,7 +150,7 @@ recordings: build ## Update the recordings in docs/recordings
 	./test/recordings.sh
 
 .PHONY: bench-init
-bench-init: build ## Compare ha-init with a minimal script, and measure it with two load balancers
+bench-init: build ## Compare ha init with a minimal script, and measure it with two load balancers
 	./test/bench-init.sh
 	$(GO) test -tags e2e,bench -count=1 -v -run TestBenchInit ./test/e2e/
 
@@ -164,11 +164,11 @@ bench-status: build ## Measure commands that have nothing to do, far from the ho
 	$(GO) test -tags e2e,bench -count=1 -timeout 30m -v -run TestBenchStatus ./test/e2e/ -round-trip $(or $(ROUND_TRIP),100ms)
 
 .PHONY: bench-eject
-bench-eject: build ## Compare ha-eject and ha-join with a minimal script
+bench-eject: build ## Compare ha eject and ha join with a minimal script
 	./test/bench-eject.sh
 
 .PHONY: bench-update
-bench-update: build ## Measure ha-update under load, and with 200 simulated workers (15 minutes; K0S_UPGRADE=/path/to/newer/k0s)
+bench-update: build ## Measure ha apply under load, and with 200 simulated workers (15 minutes; K0S_UPGRADE=/path/to/newer/k0s)
 	$(GO) build -o $(BIN)/ ./test/lab/delay
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpdate ./test/e2e/
 

@@ -35,7 +35,7 @@ func walk(visit func(p plugin, command *cobra.Command, args []string)) {
 // walkConnecting is like walk, without the command that only prints a script.
 func walkConnecting(visit func(p plugin, command *cobra.Command, args []string)) {
 	walk(func(p plugin, command *cobra.Command, args []string) {
-		if command.CommandPath() != "kubectl ha-reset script" {
+		if command.CommandPath() != "kubectl ha reset script" {
 			visit(p, command, args)
 		}
 	})
@@ -50,7 +50,7 @@ func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 			if flag.Name == "output" { // the formats differ
 				description, _, _ = strings.Cut(description, ":")
 			}
-			if flag.Name == "data-dir" { // `kubectl ha-reset script` has no other source for it
+			if flag.Name == "data-dir" { // `kubectl ha reset script` has no other source for it
 				description, _, _ = strings.Cut(description, ",")
 			}
 			meaning := fmt.Sprintf("-%s --%s %s[=%s] %q", flag.Shorthand, flag.Name, flag.Value.Type(), flag.NoOptDefVal,

@@ -15,38 +15,54 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers"
+	"github.com/kubectl-ha/kubectl-ha/plugins/haapply"
 	"github.com/kubectl-ha/kubectl-ha/plugins/habackup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/haeject"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hakubeconfig"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hamaintenance"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hareboot"
 	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
+	"github.com/kubectl-ha/kubectl-ha/plugins/harestart"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
-	"github.com/kubectl-ha/kubectl-ha/plugins/haupdate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// plugin is a command that users run as `kubectl NAME` or `kubectl ha SHORT`.
-type plugin struct {
-	name, short string
-	create      func(genericiooptions.IOStreams) *cobra.Command
+// group is a section of the list of commands.
+type group struct {
+	title    string
+	commands []func(genericiooptions.IOStreams) *cobra.Command
 }
 
-// program returns the name of the executable that kubectl runs.
-func (p plugin) program() string { return "kubectl-" + strings.ReplaceAll(p.name, "-", "_") }
-
-func all() []plugin {
-	return []plugin{
-		{"ha-init", "init", hainit.New},
-		{"ha-join", "join", hajoin.New},
-		{"ha-update", "update", haupdate.New},
-		{"ha-eject", "eject", haeject.New},
-		{"ha-status", "status", hastatus.New},
-		{"ha-backup", "backup", habackup.New},
-		{"ha-recover", "recover", harecover.New},
-		{"ha-reset", "reset", hareset.New},
-		{"etcd-members", "etcd-members", etcdmembers.New},
+func groups() []group {
+	type commands = []func(genericiooptions.IOStreams) *cobra.Command
+	return []group{
+		{"Manage the cluster with its file", commands{haapply.New, hakubeconfig.New}},
+		{"Make a single change", commands{hainit.New, hajoin.New, haeject.New, hareset.New}},
+		{"Look at the cluster", commands{hastatus.New, etcdmembers.New}},
+		{"Maintain the hosts", commands{hareboot.New, harestart.New, hamaintenance.New}},
+		{"Back up and recover", commands{habackup.New, harecover.New}},
 	}
+}
+
+// Commands returns all commands of `kubectl ha`, in the order of its help.
+func Commands(streams genericiooptions.IOStreams) []*cobra.Command {
+	var all []*cobra.Command
+	for _, g := range groups() {
+		for _, create := range g.commands {
+			command := create(streams)
+			command.GroupID = g.title
+			all = append(all, command)
+		}
+	}
+	return all
+}
+
+// separatePlugins returns the commands that are also plugins of their own, and the names of these plugins.
+func separatePlugins() map[string]string {
+	return map[string]string{"init": "ha-init", "join": "ha-join", "eject": "ha-eject", "etcd-members": "etcd-members"}
 }
 
 // Main runs a command and returns the exit code. The program's name selects the command: kubectl-ha_join is
@@ -71,19 +87,21 @@ func routeLogs(command *cobra.Command, out io.Writer) {
 }
 
 func choose(program string, streams genericiooptions.IOStreams) *cobra.Command {
-	name := strings.TrimSuffix(filepath.Base(program), ".exe")
-	for _, p := range all() {
-		if p.program() == name {
-			return p.create(streams)
+	respell := func(spelling report.Spelling) {
+		report.Respell(streams.Out, spelling)
+		report.Respell(streams.ErrOut, spelling)
+	}
+	executable, commands := strings.TrimSuffix(filepath.Base(program), ".exe"), Commands(streams)
+	for _, command := range commands {
+		if plugin := separatePlugins()[command.Name()]; executable == "kubectl-"+strings.ReplaceAll(plugin, "-", "_") {
+			respell(report.Spelling{Plugins: separatePlugins()})
+			command.Annotations[cobra.CommandDisplayNameAnnotation] = "kubectl " + plugin
+			return command
 		}
 	}
-	spelling := report.Spelling{Program: typed(program, exec.LookPath), Subcommands: map[string]string{}}
-	for _, p := range all() {
-		spelling.Subcommands[p.name] = p.short
-	}
-	report.Respell(streams.Out, spelling)
-	report.Respell(streams.ErrOut, spelling)
-	return newRoot(shell.Join(spelling.Program), streams)
+	words := typed(program, exec.LookPath)
+	respell(report.Spelling{Program: words})
+	return newRoot(shell.Join(words), commands)
 }
 
 // typed returns what the user has typed to start the program with all commands. kubectl starts a plugin by the path
@@ -98,8 +116,8 @@ func typed(program string, lookPath func(string) (string, error)) []string {
 	return []string{"kubectl", "ha"}
 }
 
-// newRoot returns the command that has all plugins as subcommands. Its name is what the user types: "kubectl ha".
-func newRoot(name string, streams genericiooptions.IOStreams) *cobra.Command {
+// newRoot returns the command that has all others as subcommands. Its name is what the user types: "kubectl ha".
+func newRoot(name string, commands []*cobra.Command) *cobra.Command {
 	root := &cobra.Command{
 		Use:               "kubectl-ha",
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: name},
@@ -116,9 +134,10 @@ func newRoot(name string, streams genericiooptions.IOStreams) *cobra.Command {
 	}
 	cli.AddVersion(root)
 	cli.AddHelp(root)
-	for _, p := range all() {
-		command := p.create(streams)
-		command.Use = strings.Replace(command.Use, p.program(), p.short, 1)
+	for _, g := range groups() {
+		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
+	}
+	for _, command := range commands {
 		delete(command.Annotations, cobra.CommandDisplayNameAnnotation)
 		root.AddCommand(command)
 	}

@@ -16,9 +16,9 @@ import (
 
 func TestProgramNameSelectsTheCommand(t *testing.T) {
 	for program, want := range map[string]string{
-		"kubectl-ha_init": "kubectl ha-init", "/opt/krew/bin/kubectl-ha_join": "kubectl ha-join",
-		"kubectl-ha_eject.exe":   "kubectl ha-eject",
-		"./kubectl-etcd_members": "kubectl etcd-members", "kubectl-ha": "kubectl-ha", "renamed": "renamed",
+		"kubectl-ha_init": "kubectl ha init", "/opt/krew/bin/kubectl-ha_join": "kubectl ha join",
+		"kubectl-ha_eject.exe":   "kubectl ha eject",
+		"./kubectl-etcd_members": "kubectl ha etcd-members", "kubectl-ha": "kubectl-ha", "renamed": "renamed",
 	} {
 		if got := choose(program, genericiooptions.NewTestIOStreamsDiscard()).DisplayName(); got != want {
 			t.Errorf("%s runs %q, want %q", program, got, want)

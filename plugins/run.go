@@ -3,6 +3,7 @@ package plugins
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -25,8 +26,8 @@ func Run(command *cobra.Command, stderr io.Writer) int {
 	command.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &cli.UsageError{Err: err} })
 	completion.Flags(command)
 	err := command.ExecuteContext(ctx)
-	if err == nil {
-		return cli.ExitDone
+	if err == nil || errors.Is(err, cli.ErrPending) {
+		return cli.ExitCode(err)
 	}
 	message := report.Message(stderr, err.Error())
 	if ctx.Err() != nil {

@@ -157,7 +157,7 @@ func checkRemovals(controllers []Controller, d decision, report *wire.Report, re
 	})
 	if limit := wire.Removable(report.MaxRemovalPercent, len(up)); len(removed) > limit {
 		return &RefusedError{fmt.Sprintf("can't remove %s at once, because the limit is %d of %d healthy servers: "+
-			"remove them one by one, or raise spec.syncer.maxRemovalPercent and run kubectl ha-init",
+			"remove them one by one, or raise spec.syncer.maxRemovalPercent and run kubectl ha apply",
 			list(removed), limit, len(up))}
 	}
 	// Servers that are still in HAProxy are already in d.vanished.

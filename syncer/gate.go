@@ -100,7 +100,7 @@ func checkAll(
 
 // errOutside says that the helper's policy doesn't allow a controller's address.
 var errOutside = errors.New("isn't allowed by this load balancer's policy: add the host, or its network in " +
-	"spec.syncer.networks, to the cluster file and run kubectl ha-init")
+	"spec.syncer.networks, to the cluster file and run kubectl ha apply")
 
 // addAddress is what to do if an EtcdMember has no address. k0s writes it when it starts, but doesn't try again if that
 // fails.

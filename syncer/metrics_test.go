@@ -104,7 +104,7 @@ func TestAlertTestsUseExistingSeries(t *testing.T) {
 	}
 }
 
-// TestAlertsHaveTheThresholdsOfTheDiagnosis checks that an alert fires when kubectl ha-status reports the problem.
+// TestAlertsHaveTheThresholdsOfTheDiagnosis checks that an alert fires when kubectl ha status reports the problem.
 func TestAlertsHaveTheThresholdsOfTheDiagnosis(t *testing.T) {
 	rules, err := os.ReadFile("../manifests/components/prometheusrule/prometheusrule.yaml")
 	if err != nil {

@@ -82,11 +82,11 @@ func explainHostKey(check ssh.HostKeyCallback) ssh.HostKeyCallback {
 		}
 		got := key.Type() + " " + ssh.FingerprintSHA256(key)
 		if len(mismatch.Want) == 0 {
-			return fmt.Errorf("the host key of %s is unknown (%s): run kubectl ha-init to update the syncer's "+
+			return fmt.Errorf("the host key of %s is unknown (%s): run kubectl ha apply to update the syncer's "+
 				"known_hosts", host, got)
 		}
 		return fmt.Errorf("the host key of %s has changed to %s, so someone may be intercepting the connection: "+
-			"if you reinstalled the host, run kubectl ha-init to update the syncer's known_hosts", host, got)
+			"if you reinstalled the host, run kubectl ha apply to update the syncer's known_hosts", host, got)
 	}
 }
 

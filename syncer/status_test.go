@@ -46,7 +46,7 @@ func TestLogsAndEventsNameThePluginWithAllCommands(t *testing.T) {
 	var log strings.Builder
 	events := record.NewFakeRecorder(1)
 	r := newReporter(api, events, Options{LoadBalancers: []LoadBalancer{lb}, Namespace: "kubectl-ha", Log: slog.New(slog.NewTextHandler(&log, nil))})
-	r.publish(t.Context(), lb, nil, outcome{result: failed, err: errors.New("run kubectl ha-init")})
+	r.publish(t.Context(), lb, nil, outcome{result: failed, err: errors.New("run kubectl ha init")})
 	close(events.Events)
 
 	for _, text := range []string{log.String(), <-events.Events} {
@@ -55,7 +55,7 @@ func TestLogsAndEventsNameThePluginWithAllCommands(t *testing.T) {
 		}
 	}
 	written, err := api.Get(t.Context(), StatusConfigMap, metav1.GetOptions{})
-	if err != nil || !strings.Contains(written.Data[lb.key()], "run kubectl ha-init") {
-		t.Errorf("got the status %v, %v; want kubectl ha-init, which the plugins translate", written.Data, err)
+	if err != nil || !strings.Contains(written.Data[lb.key()], "run kubectl ha init") {
+		t.Errorf("got the status %v, %v; want kubectl ha init, which the plugins translate", written.Data, err)
 	}
 }

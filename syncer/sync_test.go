@@ -483,7 +483,7 @@ func TestSyncUsesControllersThatChangedWhileItConnected(t *testing.T) {
 		f.change(func() { f.hang = true })
 		w.wake()
 		time.Sleep(time.Second)
-		f.change(func() { f.hang, f.states[3] = false, "up" }) // ha-join adds a controller
+		f.change(func() { f.hang, f.states[3] = false, "up" }) // ha join adds a controller
 		w.mu.Lock()
 		w.members = members(1, 2, 3)
 		w.mu.Unlock()

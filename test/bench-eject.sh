@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares ha-eject and ha-join with a script that only runs the necessary commands, for one of three controllers. The script
+# Compares ha eject and ha join with a script that only runs the necessary commands, for one of three controllers. The script
 # removes the controller in the fastest order that loses no request: drain it in HAProxy, stop k0s, remove the etcd member, remove
 # it from HAProxy, reset k0s, delete the objects, and edit HAProxy's configuration. The script doesn't wait for anything, and
 # verifies nothing.
@@ -88,7 +88,7 @@ for _ in $(seq "${REPETITIONS:-3}"); do
     disconnect
     quiet
     note join hand "$(seconds join_by_hand)"
-    # After a start, k0s takes a second to respond to the first `k0s status`. ha-join pays for that, and the script doesn't.
+    # After a start, k0s takes a second to respond to the first `k0s status`. ha join pays for that, and the script doesn't.
     on "$leaver" "timeout 60 sh -c 'until k0s status; do sleep 0.3; done'" >/dev/null 2>&1
     quiet
     note eject ours "$(seconds ours ha_eject "$leaver" --yes --snapshot=etcd.db)"

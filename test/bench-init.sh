@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Compares ha-init for three controllers with a script that only runs the necessary commands: upload, install, start, create a
+# Compares ha init for three controllers with a script that only runs the necessary commands: upload, install, start, create a
 # token, and wait. The script sets up no load balancer, and has no checks or retries.
 source "$(dirname "$0")/bench.sh"
 
@@ -36,5 +36,5 @@ labctl reset "${hosts[@]}" >&2
 ours=$(seconds ha_init)
 again=$(seconds ha_init)
 awk -v hand="$hand" -v ours="$ours" -v again="$again" 'BEGIN {
-    printf "script %.1f s, ha-init %.1f s (%.2f times as long), ha-init on the finished cluster %.1f s\n", hand, ours, ours / hand, again
+    printf "script %.1f s, ha init %.1f s (%.2f times as long), ha init on the finished cluster %.1f s\n", hand, ours, ours / hand, again
 }'

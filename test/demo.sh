@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Creates a highly available control plane on this machine, with the lab's hosts and kubectl ha-init:
+# Creates a highly available control plane on this machine, with the lab's hosts and kubectl ha init:
 #   test/demo.sh up      create it; if it exists, this changes nothing
 #   test/demo.sh down    remove it
 set -euo pipefail
@@ -19,10 +19,10 @@ up)
 
 Try the other commands:
   export PATH="$PWD/bin:\$PATH"
-  kubectl ha-status -f $folder/cluster.yaml
-  kubectl ha-eject k0s-de-fra-1 -f $folder/cluster.yaml
-  labctl reset k0s-de-fra-1    # a new machine: ha-eject has also deleted the lab's pod network
-  kubectl ha-join root@$(labctl address k0s-de-fra-1) -f $folder/cluster.yaml
+  kubectl ha status -f $folder/cluster.yaml
+  kubectl ha eject k0s-de-fra-1 -f $folder/cluster.yaml
+  labctl reset k0s-de-fra-1    # a new machine: ha eject has also deleted the lab's pod network
+  kubectl ha join root@$(labctl address k0s-de-fra-1) -f $folder/cluster.yaml
 HAProxy's statistics are at http://$(labctl address haproxy):9000.
 TEXT
     ;;

@@ -162,7 +162,7 @@ tests:
           - exp_labels: {controller: 'cp1', severity: warning}
             exp_annotations:
               summary: The API server certificate of cp1 expires in less than 30 days
-              description: 'To renew it, run: kubectl ha update -f FILE --restart'
+              description: 'To renew it, run: kubectl ha restart -f FILE'
       - eval_time: 26m
         alertname: CACertificateExpiring
         exp_alerts:

@@ -34,9 +34,13 @@ func (c *Cluster) checkHosts(spec value) {
 			checkPair(v.r, i, h, j, other)
 		}
 	}
-	controllers := c.Controllers()
+	controllers := slices.DeleteFunc(c.Controllers(), func(h *HostEntry) bool { return h.Reset })
 	rolesKnown := !slices.ContainsFunc(c.Hosts, func(h *HostEntry) bool { return h.Role == "" })
-	if len(controllers) == 0 && rolesKnown {
+	switch {
+	case len(controllers) > 0 || !rolesKnown:
+	case len(c.Controllers()) > 0:
+		v.fail("all controllers have `reset: true`: keep one, or delete the cluster with `kubectl ha reset`")
+	default:
 		v.fail("no controller: give at least one host the role controller or controller+worker")
 	}
 	if zone := commonZone(controllers); zone != "" && len(controllers) >= 3 {

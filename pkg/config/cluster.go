@@ -142,7 +142,8 @@ type HostEntry struct {
 	Files            []*UploadFile
 	Hostname         string
 	Hooks            Hooks
-	Line             int // line number in the file
+	Reset            bool `json:",omitzero"` // ha apply removes the host from the cluster
+	Line             int  // line number in the file
 
 	leave   bool              // leave this host alone
 	written map[string]string // see Written
@@ -166,7 +167,7 @@ func (h *HostEntry) fields(m mapping) {
 	m.field("environment", func(v value) { h.Environment = v.environment() }, func() any { return h.Environment })
 	listField(m, "files", &h.Files, (*UploadFile).fields)
 	m.field("hooks", h.Hooks.read, h.Hooks.write)
-	m.field("reset", h.readReset, func() any { return nil })
+	boolField(m, "reset", &h.Reset, value.boolean)
 	m.field("winRM", h.readWinRM, func() any { return nil })
 	m.field("os", h.readOS, func() any { return nil })
 }

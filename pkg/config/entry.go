@@ -30,7 +30,7 @@ func shared() []string {
 func newEntry(hosts []*HostEntry, nodes []*yaml.Node, ssh *SSH, role Role) *newHostEntry {
 	first := slices.IndexFunc(hosts, (*HostEntry).IsController)
 	role = cmp.Or(role, hosts[first].Role)
-	model := slices.IndexFunc(hosts, func(h *HostEntry) bool { return h.Role == role && !h.leave })
+	model := slices.IndexFunc(hosts, func(h *HostEntry) bool { return h.Role == role && !h.leave && !h.Reset })
 	if model < 0 {
 		model = first
 	}

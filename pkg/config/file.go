@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,6 +20,7 @@ type File struct {
 	Cluster      *Cluster
 	LoadBalancer *LoadBalancer // nil if there's neither a document nor a flag for it
 	Warnings     []string      // each with file and line
+	SHA256       string        `json:"-"` // of the text before variables are replaced, in hexadecimal
 
 	lines map[string]int // line numbers of the fields that Complete checks, by "Kind field"
 	flags []flagHost
@@ -139,7 +141,7 @@ func (s Source) Parse(data []byte) (*File, error) {
 func (s Source) parse(data []byte) (*File, Problems) {
 	p := parser{
 		reader: reader{name: s.Name, lookupEnv: s.LookupEnv, paths: paths{dir: s.Dir, home: s.Home}},
-		file:   &File{Name: s.Name, lines: map[string]int{}},
+		file:   &File{Name: s.Name, SHA256: fmt.Sprintf("%x", sha256.Sum256(data)), lines: map[string]int{}},
 	}
 	if p.lookupEnv == nil {
 		p.lookupEnv = func(string) (string, bool) { return "", false }

@@ -30,14 +30,6 @@ func (h *HostEntry) checkFields(f fields, c *Cluster) {
 	}
 }
 
-// readReset reads "reset: true", with which k0sctl removes a host from the cluster.
-func (h *HostEntry) readReset(v value) {
-	if v.boolean() {
-		h.leave = true
-		v.warn("ignoring this host: if it still belongs to the cluster, remove it with `kubectl ha-eject`")
-	}
-}
-
 func (h *HostEntry) readWinRM(v value) {
 	v.expect(form{kind: formIgnored})
 	if v.present() {

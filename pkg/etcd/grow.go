@@ -23,7 +23,7 @@ func allHealthy(s State, exempt func(Member) bool, harmlessAlarms ...string) err
 		}
 		if m.Learner {
 			reasons = append(reasons, fmt.Errorf("%s is still a learner (peer %s): wait until it's a voter, or, if "+
-				"its join failed, run `kubectl etcd-members remove %x -f FILE`", m, m.PeerHost(), m.ID))
+				"its join failed, run `kubectl ha etcd-members remove %x -f FILE`", m, m.PeerHost(), m.ID))
 		}
 	}
 	reasons = append(reasons, s.alarmErrors(harmlessAlarms...)...)

@@ -109,10 +109,10 @@ func CanAdd(members []Member, alarms []string) error {
 		switch {
 		case m.Learner:
 			problems = append(problems, fmt.Errorf("%s is still a learner (peer %s): wait until it's a voter, or, if its join "+
-				"failed, run `kubectl etcd-members remove %x -f FILE`", m, strings.Join(m.PeerURLs, ","), m.ID))
+				"failed, run `kubectl ha etcd-members remove %x -f FILE`", m, strings.Join(m.PeerURLs, ","), m.ID))
 		case m.Name == "":
 			problems = append(problems, fmt.Errorf("member %x never started (peer %s): start k0s there, or run "+
-				"`kubectl etcd-members remove %x -f FILE`", m.ID, strings.Join(m.PeerURLs, ","), m.ID))
+				"`kubectl ha etcd-members remove %x -f FILE`", m.ID, strings.Join(m.PeerURLs, ","), m.ID))
 		}
 	}
 	for _, a := range alarms {

@@ -99,7 +99,7 @@ func (s State) problemsExcept(except ...uint64) []error {
 			continue
 		}
 		if m.Learner {
-			reasons = append(reasons, fmt.Errorf("%s is still a learner: wait until it's a voter, or run `kubectl etcd-members "+
+			reasons = append(reasons, fmt.Errorf("%s is still a learner: wait until it's a voter, or run `kubectl ha etcd-members "+
 				"remove %x -f FILE`", m, m.ID))
 		}
 		if problem := s.Problem(m); problem != nil {
@@ -115,7 +115,7 @@ func (s State) problemsExcept(except ...uint64) []error {
 
 func lostQuorum(s Strength) error {
 	return fmt.Errorf("etcd has lost its quorum (healthy voters: %d of %d, needed: %d): run `k0s start` on the "+
-		"controllers that are down, or, if they're lost for good, run `kubectl ha-recover -f FILE`", s.Healthy,
+		"controllers that are down, or, if they're lost for good, run `kubectl ha recover -f FILE`", s.Healthy,
 		s.Voters, Quorum(s.Voters))
 }
 
@@ -136,7 +136,7 @@ func (s State) alarmErrors(except ...string) []error {
 }
 
 func alarmError(alarm string) error {
-	return fmt.Errorf("etcd alarm %s: run `kubectl etcd-members -f FILE`, which says how to fix it", alarm)
+	return fmt.Errorf("etcd alarm %s: run `kubectl ha etcd-members -f FILE`, which says how to fix it", alarm)
 }
 
 // CanMoveLeader returns an error if a member can't become the leader. Other members may be down, because that's when
@@ -200,7 +200,7 @@ func SnapshotSources(s State) ([]Member, error) {
 	})
 	if len(sources) == 0 {
 		return nil, errors.New("no voter with an intact database is reachable: bring a controller back first, " +
-			"or run `kubectl ha-recover -f FILE`, which keeps a copy of each controller's data")
+			"or run `kubectl ha recover -f FILE`, which keeps a copy of each controller's data")
 	}
 	best := s.Views[sources[0].ID]
 	for _, m := range sources {
@@ -285,7 +285,7 @@ func CanDisarm(s State) error {
 			reasons = append(reasons, s.Problem(m))
 		case a.Type == NoSpace && status.DBQuota > 0 && status.DBSize >= status.DBQuota:
 			reasons = append(reasons, fmt.Errorf("the database of %s is still full (%d of %d bytes): delete objects "+
-				"that you don't need, and run `kubectl etcd-members defrag -f FILE`", m, status.DBSize, status.DBQuota))
+				"that you don't need, and run `kubectl ha etcd-members defrag -f FILE`", m, status.DBSize, status.DBQuota))
 		}
 	}
 	if now := s.Strength(); now.MayFail() < 0 {

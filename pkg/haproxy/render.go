@@ -39,7 +39,7 @@ func Render(spec Spec, slots []Slot) []byte {
 	w.line("%s %s", beginMarker, spec.Name)
 	w.line("# Written by kubectl-ha, which overwrites all changes between BEGIN and END. Edit the LoadBalancer " +
 		"document in your")
-	w.line("# cluster file instead, and run kubectl ha-init again.")
+	w.line("# cluster file instead, and run kubectl ha apply again.")
 	w.section("global", "")
 	w.set("stats socket %s mode 600 level admin expose-fd listeners", spec.SocketPath)
 

@@ -11,7 +11,7 @@ type Assigner int
 
 // The address can move between load balancers, or between controllers.
 const (
-	BalancersKeepalived Assigner = iota // keepalived that ha-init set up on the load balancers
+	BalancersKeepalived Assigner = iota // keepalived that ha init set up on the load balancers
 	K0sKeepalived                       // keepalived that k0s runs on the controllers
 	UsersKeepalived                     // keepalived or kube-vip that the user runs on the controllers
 )
@@ -47,7 +47,7 @@ func (v *VirtualAddress) Row(selection Selection) Row {
 			f := finding(AddressDuplicate, Problem, name, theHosts+" have the virtual address %s at the same time", v.Address)
 			if v.By == K0sKeepalived {
 				f = f.otherwise(run("If k0s uses unicast, each controller has to know all others. To update them",
-					selection.Command("ha-init")...))
+					selection.Command("apply")...))
 			}
 			row.add(f.fix(byHand("Allow VRRP (IP protocol 112) between them.")))
 		}

@@ -20,7 +20,7 @@ type adviceCase struct {
 
 const manual = "by hand"
 
-// beginning returns the first argument of the first action, such as "ha-init" or "restart".
+// beginning returns the first argument of the first action, such as "init" or "restart".
 func beginning(actions []Action) string {
 	switch {
 	case len(actions) == 0:
@@ -76,68 +76,68 @@ func adviceCases() []adviceCase {
 		}}, manual, manual},
 		{situation{"a controller lacks a unicast peer", AddressDuplicate, func(s healthy) {
 			s.Endpoint.VirtualAddress = &VirtualAddress{By: K0sKeepalived, Holders: []string{"cp1", "cp2"}}
-		}}, manual, "ha-init"},
+		}}, manual, "init"},
 		{situation{"a reinstalled worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active"})
 			s.Workers[0].Server = ""
-		}}, "ha-join", ""},
+		}}, "join", ""},
 		{situation{"HAProxy lacks a server during an update", HAProxyOutdated, func(s healthy) {
 			s.Controllers[0].Unfinished.Update = true
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
-		}}, "ha-init", ""},
+		}}, "init", ""},
 		{situation{"HAProxy lacks a server during a reboot", HAProxyOutdated, func(s healthy) {
 			s.Objects.Maintenance.Reboot = kube.Reboot{Request: "ours", Updated: s.Taken}
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
-		}}, "ha-init", ""},
+		}}, "init", ""},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
-		}}, "ha-join", ""},
+		}}, "join", ""},
 		{situation{"a worker has joined after the backup", NodeNotReady, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}, Server: s.Endpoint.URL, CA: s.CA()})
 		}}, "restart", ""},
 		{situation{"a worker without a Node uses a previous address", NodeNotReady, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active", Bypasses: true}, Server: "https://old", CA: s.CA()})
-		}}, "ha-init", ""},
+		}}, "init", ""},
 		{situation{"a worker uses a controller's previous address", NodeNotReady, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
-		}}, "ha-init", ""},
+		}}, "init", ""},
 		{situation{"the controller that a recovery was adding is no longer in the file", Interrupted, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{"192.0.2.9"}}
-		}}, "ha-init", ""},
+		}}, "init", ""},
 		{situation{"a recovery can't reach the API", Interrupted, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
-		}}, "ha-recover", "ha-init"},
+		}}, "recover", "init"},
 		{situation{"a lost controller returns during a recovery", MemberRemoved, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
 			s.removeMember(2)
-		}}, "ha-eject", ""},
+		}}, "eject", ""},
 		{situation{"the restored controller isn't in the file", MemberUnlisted, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint, s.Controllers[0].Listed = &k0s.Checkpoint{Backup: []byte{1}}, false
-		}}, "ha-join", manual},
+		}}, "join", manual},
 		{situation{"the restored controller waits for one that was reset", Interrupted, func(s healthy) {
 			s.wipe(1)
 			s.wipe(2)
 			s.failEtcd(0)
 			s.Controllers[0].Unfinished.Checkpoint, s.Controllers[0].AwaitsPeers = &k0s.Checkpoint{Backup: []byte{1}}, true
-		}}, "ha-recover", ""},
+		}}, "recover", ""},
 		{situation{"the restored controller has a new address", Interrupted, func(s healthy) {
 			s.stop(0, 1, 2)
 			s.move(0)
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
-		}}, "ha-recover", ""},
+		}}, "recover", ""},
 		{situation{"the restored controller has a new address, and the others have a quorum", AddressChanged, func(s healthy) {
 			s.move(0)
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
-		}}, "ha-update", ""},
+		}}, "apply", ""},
 		{situation{"a learner has a new address", JoinUnfinished, func(s healthy) {
 			s.move(2)
 			s.Etcd.Members[slices.IndexFunc(s.Etcd.Members, func(m etcd.Member) bool { return m.Name == "cp3" })].Learner = true
-		}}, "ha-join", "ha-eject"},
+		}}, "join", "eject"},
 		{situation{"a controller is out of service, and no longer in the file", Maintenance, func(s healthy) {
 			s.object("cp2").DrainedBy, s.Controllers[1].Listed = MaintenanceMark, false
 		}}, manual, ""},
 		{situation{"the host that a removal was about is gone", Interrupted, func(s healthy) {
-			s.Objects.Interrupted = "ha-eject"
+			s.Objects.Interrupted = "eject"
 		}}, manual, "-n"},
 		{situation{"a removed member doesn't know that yet", MemberRemoved, func(s healthy) {
 			view, members := s.Etcd.Views[s.member(2).ID], slices.Clone(s.Etcd.Members)
@@ -145,40 +145,40 @@ func adviceCases() []adviceCase {
 			view.Status.Leader, view.Members = 0, members
 			s.Etcd.Views[view.Status.ID], s.Controllers[2].MemberID = view, view.Status.ID
 			s.Etcd = etcd.NewState(slices.Collect(maps.Values(s.Etcd.Views)))
-		}}, "ha-eject", ""},
+		}}, "eject", ""},
 		{situation{"a member's host has the data of an abandoned recovery", MemberRemoved, func(s healthy) {
 			s.stop(2)
 			s.Controllers[2].Stored = &etcd.View{Status: etcd.Status{ID: 0xd4}}
-		}}, "ha-eject", ""},
+		}}, "eject", ""},
 		{situation{"the survivor of an abandoned recovery has a new address", MemberRemoved, func(s healthy) {
 			view := s.Etcd.Views[s.member(2).ID]
 			view.Members = []etcd.Member{s.member(2)}
 			s.failEtcd(2)
 			s.move(2)
 			s.Controllers[2].Stored = &view
-		}}, "ha-eject", ""},
+		}}, "eject", ""},
 		{situation{"a controller that's being removed was reset", DataLost, func(s healthy) {
 			s.wipe(2)
 			s.object("cp3").DrainedBy = EjectMark
-		}}, "ha-eject", ""},
+		}}, "eject", ""},
 		{situation{"the only controller is marked for removal", Interrupted, func(s healthy) {
 			s.Etcd.Members, s.object("cp1").DrainedBy = []etcd.Member{s.member(0)}, EjectMark
-		}}, "ha-eject", "annotate"},
+		}}, "eject", "annotate"},
 		{situation{"only a learner is left", NoControlPlane, func(s healthy) {
 			s.wipe(0)
 			s.wipe(2)
 			s.eachView(func(v *etcd.View) { v.Status.Learner = true })
-		}}, "ha-recover", manual},
+		}}, "recover", manual},
 		{situation{"the others were reset during an update", Interrupted, func(s healthy) {
 			s.wipe(1)
 			s.wipe(2)
 			s.failEtcd(0)
 			s.Controllers[0].Unfinished.Update, s.Controllers[0].AwaitsPeers = true, true
-		}}, "ha-update", "ha-recover"},
+		}}, "apply", "recover"},
 		{situation{"the quorum is back after a recovery has stopped a member", Interrupted, func(s healthy) {
 			s.stop(2)
 			s.Controllers[2].Unfinished.Checkpoint = &k0s.Checkpoint{Survivor: s.member(2).ID, Unchanged: true}
-		}}, "ha-init", "start"},
+		}}, "init", "start"},
 		{situation{"only members that aren't in the file run", MemberUnlisted, func(s healthy) {
 			s.Controllers[0].Stored = new(s.Controllers[0].View(s.Etcd))
 			s.failEtcd(0, 1, 2)
@@ -188,7 +188,7 @@ func adviceCases() []adviceCase {
 			s.removeMember(2)
 			s.move(2)
 			s.Controllers[2].EtcdData = false
-		}}, "stop", "ha-eject"},
+		}}, "stop", "eject"},
 		{situation{"the quorum needs a voter that still has its token", K0sStopped, func(s healthy) {
 			s.powerOff(1)
 			s.stop(2)
@@ -198,14 +198,14 @@ func adviceCases() []adviceCase {
 			s.powerOff(1, 2)
 			s.failEtcd(0)
 			s.differ(0)
-		}}, "ha-update", "ha-recover"},
+		}}, "apply", "recover"},
 		{situation{"one of two control planes lacks a member", EtcdSplit, func(s healthy) {
 			s.powerOff(2)
 			s.eachView(func(v *etcd.View) { v.Status.Cluster = v.Status.ID })
 		}}, manual, ""},
-		{situation{"ha-init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
+		{situation{"ha init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
 			s.balancer().KeepalivedStopped = true
-		}}, "start", "ha-init"},
+		}}, "start", "init"},
 	}
 }
 

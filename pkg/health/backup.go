@@ -45,7 +45,7 @@ func Backups(members []kube.EtcdMember, now time.Time, selection Selection) (row
 			row.add(finding(BackupMissing, Problem, m.Name, "scheduled backups are missing on "+theHosts).detail(last).
 				fix(runOn(m.Name, "To take one now", "systemctl", "start", "kubectl-ha-backup")).
 				otherwise(runOn(m.Name, "To see why it fails", "journalctl", "-u", "kubectl-ha-backup"),
-					run("If the host was reinstalled", selection.Command("ha-backup", "schedule")...)))
+					run("If the host was reinstalled", selection.Command("backup", "schedule")...)))
 		}
 	}
 	if !latest.Last.IsZero() {

@@ -35,14 +35,14 @@ func (d *diagnosis) expiring(c Controller) Findings {
 			renew = byHand("k0s doesn't renew CAs. Replace it on all hosts, as its documentation says: " +
 				"https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/")
 		}
-		findings.add(f.detail(d.expiryOf(ca)).fix(renew, d.command("", "ha-update", "--restart")))
+		findings.add(f.detail(d.expiryOf(ca)).fix(renew, d.command("", "restart")))
 	}
 	if first, found := firstToExpire(c.Certificates, false); found && first.Expires.Sub(d.Now()) < RenewBefore {
 		f := finding(CertificateExpiring, Warning, c.Name, "k0s's certificates expire soon on "+theHosts)
 		if first.Expires.Before(d.Now()) {
 			f = finding(CertificateExpired, Problem, c.Name, "k0s's certificates have expired on "+theHosts)
 		}
-		findings.add(f.detail(d.expiryOf(first)).fix(d.command("To renew them", "ha-update", "--restart")))
+		findings.add(f.detail(d.expiryOf(first)).fix(d.command("To renew them", "restart")))
 	}
 	return findings
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// EjectMark is the value of kube.DrainAnnotation while ha-eject removes a controller.
-const EjectMark = "kubectl ha-eject"
+// EjectMark is the value of kube.DrainAnnotation while ha eject removes a controller.
+const EjectMark = "kubectl ha eject"
 
 // busy reports whether a command is changing the control plane.
 func (d *diagnosis) busy() bool {
@@ -46,15 +46,15 @@ func (d *diagnosis) checkLease() {
 		return
 	}
 	if objects.Maintenance.Reboot.Unfinished(d.Taken) {
-		f := finding(Interrupted, Warning, "", "kubectl ha-update --reboot hasn't finished")
+		f := finding(Interrupted, Warning, "", "kubectl ha reboot hasn't finished")
 		d.findings.add(f.fix(byHand("To finish it, run the same command again.")))
 		return
 	}
-	f := finding(Interrupted, Warning, "", "kubectl %s was interrupted", objects.Interrupted)
+	f := finding(Interrupted, Warning, "", "kubectl ha %s was interrupted", objects.Interrupted)
 	switch objects.Interrupted {
-	case "ha-init", "ha-update", "ha-recover":
+	case "init", "apply", "restart", "recover":
 		d.findings.add(f.fix(d.command("To finish it", objects.Interrupted)))
-	case "ha-join", "ha-eject", "ha-backup": // an object mustn't decide which host they get
+	case "join", "eject", "backup", "reboot", "maintenance": // an object mustn't decide which host they get
 		forget := d.Selection.kubectl("-n", metav1.NamespaceSystem, "delete", "lease", kube.OperationLease)
 		d.findings.add(f.fix(byHand("To finish it, run the same command again.")).
 			otherwise(run("If nothing is left to do", forget...)))
@@ -62,13 +62,13 @@ func (d *diagnosis) checkLease() {
 }
 
 func (d *diagnosis) interrupted(host, command string) Finding {
-	return finding(Interrupted, Problem, host, "kubectl %s hasn't finished on "+theHosts, command).
+	return finding(Interrupted, Problem, host, "kubectl ha %s hasn't finished on "+theHosts, command).
 		fix(d.command("To finish it", command))
 }
 
 func (d *diagnosis) unfinishedRemoval(name string) Finding {
-	f := finding(Interrupted, Problem, name, "kubectl ha-eject hasn't finished removing %s", name).
-		fix(d.command("To finish it", "ha-eject", name))
+	f := finding(Interrupted, Problem, name, "kubectl ha eject hasn't finished removing %s", name).
+		fix(d.command("To finish it", "eject", name))
 	if d.isMember(name) && etcd.Voters(d.Etcd.Members) == 1 { // a recovery has continued with this controller
 		f = f.otherwise(run("If it's the only controller now, and has to stay",
 			d.Selection.kubectl("annotate", "etcdmember", name, kube.DrainAnnotation+"-")...))
@@ -82,19 +82,19 @@ func (d *diagnosis) unfinishedCommand(c Controller) *Finding {
 	}
 	f := d.interrupted(c.Name, c.Unfinished.Command()).detail(logged(c))
 	if !d.Etcd.HasQuorum() && c.AwaitsPeers {
-		f = f.otherwise(d.command("If the other members are lost for good", "ha-recover"))
+		f = f.otherwise(d.command("If the other members are lost for good", "recover"))
 	}
 	return &f
 }
 
-// unfinishedRestore explains the controllers while a restore still needs its backup. ha-init would skip the remaining
+// unfinishedRestore explains the controllers while a restore still needs its backup. ha init would skip the remaining
 // steps, such as deleting a syncer that has the key for another cluster's load balancers.
 func (d *diagnosis) unfinishedRestore(c Controller) *Finding {
 	if c.SSH != nil || d.otherCluster(c) != nil || !d.anyIn(PhaseRestoring) {
 		return nil
 	}
 	return new(finding(RestoreUnfinished, Problem, c.Name, "a restore hasn't finished on "+theHosts).
-		fix(d.command("To finish it with the same backup", "ha-recover", "--from-backup", "BACKUP")))
+		fix(d.command("To finish it with the same backup", "recover", "--from-backup", "BACKUP")))
 }
 
 // unfinishedRecovery explains every controller that doesn't work while a recovery or restore hasn't finished. Their
@@ -103,7 +103,7 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	if !slices.ContainsFunc(d.Controllers, Controller.Recovers) || c.Unfinished.Command() == "" && c.CA != "" && c.API == nil {
 		return nil
 	}
-	f := finding(Interrupted, Problem, c.Name, "kubectl ha-recover hasn't finished on "+theHosts)
+	f := finding(Interrupted, Problem, c.Name, "kubectl ha recover hasn't finished on "+theHosts)
 	quorum, restored := d.Etcd.HasQuorum(), d.anyIn(PhaseRestored)
 	lostData := func(c Controller) bool { return c.LostData(d.Etcd) }
 	switch {
@@ -119,21 +119,21 @@ func (d *diagnosis) unfinishedRecovery(c Controller) *Finding {
 	case quorum && restored && slices.ContainsFunc(d.Controllers, lostData):
 		return new(f.fix(byHand("First, replace the controller whose data is missing.")))
 	case restored && (quorum || len(d.Etcd.Members) < 2 && !slices.ContainsFunc(d.Controllers, d.cannotStart)):
-		return new(f.fix(d.command("To finish the restore", "ha-init")))
+		return new(f.fix(d.command("To finish the restore", "apply")))
 	case !quorum:
-		return new(f.fix(d.command("To finish it", "ha-recover")))
+		return new(f.fix(d.command("To finish it", "recover")))
 	case slices.ContainsFunc(d.Controllers, d.awaitsJoins) || d.anyIn(PhaseIsolated) && d.hasLoneMember():
-		return new(f.fix(d.command("To finish it", "ha-recover")).
-			otherwise(d.command("If that fails, because clients can't reach the API", "ha-init")))
+		return new(f.fix(d.command("To finish it", "recover")).
+			otherwise(d.command("If that fails, because clients can't reach the API", "apply")))
 	}
 	if _, isMember := c.Member(d.Etcd.Members); isMember && c.EtcdData && c.Installed() && !c.Starts() {
 		f = f.otherwise(c.serviceAction("If that refuses, start k0s first", "start", k0s.ControllerService))
 	}
-	return new(f.fix(d.command("etcd has its quorum again. To repair the rest", "ha-init")))
+	return new(f.fix(d.command("etcd has its quorum again. To repair the rest", "apply")))
 }
 
 // hasReturned reports whether a controller has the data of a removed member, and the recovery hasn't stopped it. Neither
-// ha-recover nor ha-init touches such a controller.
+// ha recover nor ha init touches such a controller.
 func (d *diagnosis) hasReturned(c Controller) bool {
 	_, isMember := c.Member(d.Etcd.Members)
 	checkpoint := c.Unfinished.Checkpoint
@@ -148,7 +148,7 @@ func (d *diagnosis) isUnlistedMember(c Controller) bool {
 }
 
 // awaitsJoins reports whether the survivor of a recovery still runs, and the cluster file still has a controller that
-// was joining it. Otherwise, ha-recover has nothing left to do.
+// was joining it. Otherwise, ha recover has nothing left to do.
 func (d *diagnosis) awaitsJoins(survivor Controller) bool {
 	record := survivor.Unfinished
 	isJoining := func(c Controller) bool { return c.Listed && slices.Contains(record.Checkpoint.Joining, c.Target) }
@@ -182,5 +182,5 @@ func (d *diagnosis) upgrading(c Controller) *Finding {
 		return nil
 	}
 	return new(finding(Upgrading, Problem, c.Name, "k0s is being upgraded on "+theHosts).
-		fix(d.command("To wait until it's done", "ha-status", "--wait=10m")))
+		fix(d.command("To wait until it's done", "status", "--wait=10m")))
 }

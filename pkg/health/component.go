@@ -54,7 +54,7 @@ func (d *diagnosis) checkVersions() {
 	pending := d.objects().Upgrade != nil || d.Settings != nil && d.Settings.Changes != ""
 	if versions = distinct(versions); len(versions) > 1 && !pending {
 		d.findings.add(finding(VersionsDiffer, Problem, "", "the hosts run different versions of k0s: %s", List(versions)).
-			fix(byHand("Set spec.k0s.version in the cluster file."), d.command("", "ha-update")))
+			fix(byHand("Set spec.k0s.version in the cluster file."), d.command("", "apply")))
 	}
 }
 

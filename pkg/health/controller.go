@@ -39,8 +39,8 @@ func (d *diagnosis) checkControllers() {
 }
 
 func (d *diagnosis) noControlPlane() Finding {
-	setUp := d.command("To set up a new one", "ha-init")
-	restore := d.command("To restore a backup", "ha-recover", "--from-backup", "BACKUP")
+	setUp := d.command("To set up a new one", "apply")
+	restore := d.command("To restore a backup", "recover", "--from-backup", "BACKUP")
 	if d.CA() == "" {
 		return finding(NoControlPlane, Problem, "", "there's no control plane yet").fix(setUp).otherwise(restore)
 	}
@@ -86,13 +86,13 @@ func (d *diagnosis) unreachable(c Controller) *Finding {
 	case !isMember && d.Etcd.HasQuorum() && !d.hasObject(c.Name) && d.everyMemberHasHost():
 		f = finding(HostDown, Problem, name, "there's no response from "+theHosts+", which etcd doesn't list").detail(f.Detail)
 		remove = byHand("If you no longer need it, delete its entry from %s.", d.Selection.file())
-	case !d.hasDataToRecover(): // ha-init and a restore need every controller in the file
+	case !d.hasDataToRecover(): // ha init and a restore need every controller in the file
 		remove = d.deleteEntry()
 	}
 	return new(f.fix(powerOn()).otherwise(remove))
 }
 
-// hasDataToRecover reports whether a reachable controller has data that ha-recover can continue with.
+// hasDataToRecover reports whether a reachable controller has data that ha recover can continue with.
 func (d *diagnosis) hasDataToRecover() bool {
 	return slices.ContainsFunc(d.Controllers, d.mayHaveVotersData) && !d.anyIn(PhaseRestoring)
 }
@@ -113,7 +113,7 @@ func (d *diagnosis) quorumLoss() string {
 // replace returns the actions that remove a failed controller, and then add it again.
 func (d *diagnosis) replace(purpose string, c Controller) []Action {
 	if !d.Etcd.HasQuorum() {
-		return []Action{d.command(purpose, "ha-recover")}
+		return []Action{d.command(purpose, "recover")}
 	}
 	name := c.Target
 	if member, found := c.Member(d.Etcd.Members); found {
@@ -126,15 +126,15 @@ func (d *diagnosis) replace(purpose string, c Controller) []Action {
 	if c.SSH == nil {
 		args = append(args, "--edit-file=false") // its entry may have settings
 	}
-	return []Action{d.command(purpose, "ha-eject", args...), d.join("", c)}
+	return []Action{d.command(purpose, "eject", args...), d.join("", c)}
 }
 
 // join returns the action that adds a controller. With a cluster file, it's the same for all controllers.
 func (d *diagnosis) join(purpose string, c Controller) Action {
 	if d.Selection.File != "" && c.Listed {
-		return d.command(purpose, "ha-join")
+		return d.command(purpose, "join")
 	}
-	return d.command(purpose, "ha-join", c.Target)
+	return d.command(purpose, "join", c.Target)
 }
 
 func (d *diagnosis) otherCluster(c Controller) *Finding {
@@ -180,9 +180,9 @@ func (d *diagnosis) moved(c Controller) *Finding {
 	f := finding(AddressChanged, Problem, c.Name, "the IP address has changed on "+theHosts+"%s", d.quorumLoss()).
 		detail(fmt.Sprintf("%s has %s now, but its etcd member has %s.", c.Name, c.Address, previous))
 	if !d.Etcd.HasQuorum() {
-		return new(f.fix(d.command("To continue with the most recent data", "ha-recover")))
+		return new(f.fix(d.command("To continue with the most recent data", "recover")))
 	}
-	return new(f.fix(d.command("To use the new address", "ha-update")))
+	return new(f.fix(d.command("To use the new address", "apply")))
 }
 
 func (d *diagnosis) invalidConfig(c Controller) *Finding {
@@ -190,7 +190,7 @@ func (d *diagnosis) invalidConfig(c Controller) *Finding {
 		return nil
 	}
 	return new(finding(ConfigInvalid, Problem, c.Name, "%s is invalid on "+theHosts, k0s.ConfigPath).
-		detail(c.Config.Text).fix(d.command("To replace it with the one in the cluster file", "ha-update")))
+		detail(c.Config.Text).fix(d.command("To replace it with the one in the cluster file", "apply")))
 }
 
 // startTime is how long k0s may take to start. It gives up if one of its components takes longer (k0s v1.36.3,
@@ -206,12 +206,12 @@ func (d *diagnosis) notRunning(c Controller) *Finding {
 	switch {
 	case c.Service == "":
 		return new(finding(ServiceMissing, Problem, c.Name, "k0s has data, but no service on "+theHosts).
-			fix(d.command("To install it again", "ha-update")))
+			fix(d.command("To install it again", "apply")))
 	case !c.Starts():
 		return new(stopped(c.Host, k0s.ControllerService))
 	case c.Starting() && (c.MemberID == 0 || d.Etcd.HasQuorum()): // without a quorum, it waits for the others
 		return new(finding(K0sStarting, Problem, c.Name, "k0s is still starting on "+theHosts).
-			fix(d.command("To wait for it", "ha-status", "--wait=3m")))
+			fix(d.command("To wait for it", "status", "--wait=3m")))
 	}
 	return nil
 }
@@ -261,7 +261,7 @@ func (d *diagnosis) restart(c Controller) Action {
 	if d.differs(c) {
 		return d.restoreSettings()
 	}
-	return d.command("Solve the cause. To restart k0s safely", "ha-update", "--restart")
+	return d.command("Solve the cause. To restart k0s safely", "restart")
 }
 
 // differs reports whether a controller has other settings than the cluster file.
@@ -270,7 +270,7 @@ func (d *diagnosis) differs(c Controller) bool {
 }
 
 func (d *diagnosis) restoreSettings() Action {
-	return d.command("Its settings differ from the cluster file. To apply the file", "ha-update")
+	return d.command("Its settings differ from the cluster file. To apply the file", "apply")
 }
 
 // logged returns the last error in k0s's log as a sentence, or "".

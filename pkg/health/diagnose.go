@@ -16,8 +16,9 @@ type Diagnosis struct {
 func Diagnose(s *Snapshot) Diagnosis {
 	d := &diagnosis{Snapshot: s, explained: map[string]bool{}}
 	for _, rule := range []func(){
-		d.checkCommands, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkSplit, d.checkMembers,
-		d.checkDatabase, d.checkComponents, d.checkVersions, d.checkWorkloads, d.checkRisks, d.checkLease, d.checkKubeconfigs,
+		d.checkCommands, d.checkLeaving, d.checkMaintenance, d.checkHosts, d.checkControllers, d.checkSplit, d.checkMembers,
+		d.checkDatabase, d.checkComponents, d.checkVersions, d.checkWorkloads, d.checkRisks, d.checkLease,
+		d.checkKubeconfigs,
 	} {
 		rule()
 	}

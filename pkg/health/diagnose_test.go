@@ -25,7 +25,7 @@ import (
 
 const day = 24 * time.Hour
 
-// load reads the output of `kubectl ha-status -o snapshot`.
+// load reads the output of `kubectl ha status -o snapshot`.
 func load(t testing.TB, path string) *Snapshot {
 	t.Helper()
 	s := &Snapshot{}
@@ -278,7 +278,7 @@ func situations() []situation {
 		{"an interrupted update", Interrupted, func(s healthy) {
 			s.stop(0)
 			s.differ(0)
-			s.Controllers[0].Unfinished.Update, s.Objects.Interrupted = true, "ha-update"
+			s.Controllers[0].Unfinished.Update, s.Objects.Interrupted = true, "apply"
 		}},
 		{"an interrupted removal", Interrupted, func(s healthy) { s.removeMember(1); s.object("cp2").DrainedBy = EjectMark }},
 		{"an interrupted recovery", Interrupted, func(s healthy) {
@@ -289,7 +289,7 @@ func situations() []situation {
 			s.stop(0)
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}},
-		{"only a Lease is left", Interrupted, func(s healthy) { s.Objects.Interrupted = "ha-init" }},
+		{"only a Lease is left", Interrupted, func(s healthy) { s.Objects.Interrupted = "init" }},
 		{"a Lease names another program", "", func(s healthy) { s.Objects.Interrupted = "delete nodes --all" }},
 		{"autopilot upgrades a controller", Upgrading, func(s healthy) {
 			s.stop(1)
@@ -482,7 +482,7 @@ func TestObstacles(t *testing.T) {
 	for _, c := range situations() {
 		s := c.snapshot(t)
 		var refused []string
-		for _, command := range []string{"ha-init", "ha-join", "ha-update", "ha-eject"} {
+		for _, command := range []string{"init", "join", "apply", "eject"} {
 			if len(Obstacles(s, command)) > 0 {
 				refused = append(refused, command)
 			}
@@ -504,7 +504,7 @@ func TestNewHostsAreNoObstacleForInit(t *testing.T) {
 	s.wipe(0)
 	s.wipe(1)
 	s.powerOff(2)
-	if obstacles := Obstacles(s.Snapshot, "ha-init"); len(obstacles) > 0 {
+	if obstacles := Obstacles(s.Snapshot, "init"); len(obstacles) > 0 {
 		t.Errorf("got %v", obstacles)
 	}
 }
@@ -559,8 +559,8 @@ func FuzzDiagnose(f *testing.F) {
 func TestOnlyARestoreFinishesTheStepsThatNeedTheBackup(t *testing.T) {
 	s := load(t, "testdata/healthy.json")
 	s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Restoring: true, Unchanged: true}
-	for _, command := range []string{"ha-init", "ha-join", "ha-update", "ha-eject"} {
-		if got := Obstacles(s, command); len(got) != 1 || firstCommand(got[0].Fix) != "ha-recover" {
+	for _, command := range []string{"init", "join", "apply", "eject"} {
+		if got := Obstacles(s, command); len(got) != 1 || firstCommand(got[0].Fix) != "recover" {
 			t.Errorf("%s: got %v", command, got)
 		}
 	}
@@ -570,7 +570,7 @@ func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {
 	s := healthy{load(t, "testdata/healthy.json")}
 	s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Backup: []byte{1}}
 	s.wipe(2)
-	if got := Obstacles(s.Snapshot, "ha-init"); len(got) != 1 || got[0].ID != DataLost {
+	if got := Obstacles(s.Snapshot, "init"); len(got) != 1 || got[0].ID != DataLost {
 		t.Errorf("got %v", got)
 	}
 	if got := Diagnose(s.Snapshot).Findings.With(Interrupted); len(got) != 1 || firstCommand(got[0].Fix) != "" {

@@ -2,7 +2,7 @@ package health
 
 import "github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 
-// Drift says how a controller or worker differs from the cluster file. It's only observed for ha-update.
+// Drift says how a controller or worker differs from the cluster file. It's only observed for ha apply.
 type Drift struct {
 	Unknown *Cause `json:",omitempty"` // why the host couldn't be compared
 
@@ -21,6 +21,7 @@ type Drift struct {
 
 	// The other fields are for controllers.
 	WorkerConfig   bool        // a setting in k0s.yaml differs that workers get from the controllers
+	Inherited      []string    // those of the changes that a controller needs, too, after it has joined this one
 	QuotaDiffers   bool        // etcd's quota or its raw arguments differ in k0s.yaml
 	Charts         []k0s.Chart // in its new k0s.yaml
 	InstallsCharts bool        // Helm is enabled after the update
@@ -31,7 +32,7 @@ type Drift struct {
 	RepairDynamic bool // it uses the object after a repair
 }
 
-// ClusterDrift says how the cluster as a whole differs from the cluster file. It's only observed for ha-update.
+// ClusterDrift says how the cluster as a whole differs from the cluster file. It's only observed for ha apply.
 type ClusterDrift struct {
 	Quota int64 // of etcd in the cluster file, in bytes; negative if there's no limit
 

@@ -45,7 +45,7 @@ func (d *diagnosis) checkDatabase() {
 	defragment := d.command("To free the unused space", "etcd-members", "defrag")
 	raise := []Action{
 		byHand(`Set %s to "%d" in the cluster file.`, quotaField, 2*fullest.DBQuota),
-		d.command("", "ha-update"),
+		d.command("", "apply"),
 	}
 	full := finding(EtcdFull, Problem, "", "etcd is full, so the API accepts no changes").detail(usage)
 	switch {

@@ -97,6 +97,7 @@ const (
 	SyncerDown      ID = "syncer-down"
 	SyncerFailing   ID = "syncer-failing"
 	BackupMissing   ID = "backup-missing"
+	NotRemoved      ID = "not-removed"
 	SettingsDiffer  ID = "settings-differ"
 	ManifestsDiffer ID = "manifests-differ"
 	ChartsDiffer    ID = "charts-differ"
@@ -293,9 +294,9 @@ type Selection struct {
 	Balancers []string `json:",omitempty"` // values of --lb
 }
 
-// Command returns the command line for one of our commands, such as "ha-eject".
+// Command returns the command line for one of our commands, such as "eject".
 func (s Selection) Command(name string, args ...string) []string {
-	command := append([]string{"kubectl", name}, args...)
+	command := append([]string{"kubectl", "ha", name}, args...)
 	if s.File != "" || needsFile(name, args) {
 		command = append(command, "-f", cmp.Or(s.File, "FILE"))
 	}
@@ -313,7 +314,7 @@ func (s Selection) Command(name string, args ...string) []string {
 // needsFile reports whether one of our commands needs a cluster file. Only those that just read can do without.
 func needsFile(name string, args []string) bool {
 	if name != "etcd-members" {
-		return name != "ha-status"
+		return name != "status"
 	}
 	return slices.ContainsFunc(args, func(arg string) bool {
 		return slices.Contains([]string{"remove", "promote", "move-leader", "defrag", "disarm"}, arg)
@@ -324,22 +325,22 @@ func needsFile(name string, args []string) bool {
 func hasFlag(name, flag string) bool {
 	switch flag {
 	case "--context", "--cluster", "--user":
-		return !slices.Contains([]string{"ha-init", "ha-update", "ha-recover", "ha-reset"}, name)
+		return slices.Contains([]string{"status", "join", "eject", "backup", "etcd-members"}, name)
 	case "--data-dir":
-		return slices.Contains([]string{"ha-status", "ha-eject", "etcd-members"}, name)
+		return slices.Contains([]string{"status", "eject", "etcd-members"}, name)
 	}
 	return true
 }
 
-// Suggest appends the flags to the beginning of a command line, such as "kubectl ha-backup verify 'my backup'".
+// Suggest appends the flags to the beginning of a command line, such as "kubectl ha backup verify 'my backup'".
 func (s Selection) Suggest(command string) string {
 	words := strings.Fields(command)
-	flags := s.Command(words[1], words[2:]...)[len(words):]
+	flags := s.Command(words[2], words[3:]...)[len(words):]
 	return strings.TrimSuffix(command+" "+shell.Join(flags), " ")
 }
 
 // unselected matches a suggested command from code that doesn't know the Selection.
-var unselected = regexp.MustCompile("`(kubectl (?:ha-[a-z]+|etcd-members)[^`\n]*) -f FILE`")
+var unselected = regexp.MustCompile("`(kubectl ha [a-z][^`\n]*) -f FILE`")
 
 // Complete replaces "-f FILE" with the user's flags in all quoted commands of a text that end with it.
 func (s Selection) Complete(text string) string {

@@ -39,7 +39,7 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	switch h, id := w.Host, d.Identity(); {
 	case h.SSH != nil && d.nodeIsDown(h.Node):
 		f := finding(HostDown, Problem, h.Name, "there's no response from the worker %s", h.Name).detail(h.SSH.Text)
-		return f.fix(powerOn()).otherwise(d.command("If it's lost for good", "ha-eject", h.Node)), true
+		return f.fix(powerOn()).otherwise(d.command("If it's lost for good", "eject", h.Node)), true
 	case h.SSH != nil && h.SSH.Kind == Unreachable && (d.lacksNode(h) || d.isNew()):
 		return sshFailed(h).otherwise(d.deleteEntry()), true
 	case h.SSH != nil:
@@ -52,15 +52,15 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 		return diskFinding(h, k0s.WorkerService), true
 	case h.Service == "":
 		return finding(NotJoined, Warning, h.Name, "there's no worker on "+theHosts+" yet").
-			fix(d.command("To add it", "ha-init")), !d.isNew()
+			fix(d.command("To add it", "apply")), !d.isNew()
 	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
 	case !w.Joined() && (d.lacksNode(h) || d.nodeIsDown(h.Node)) && d.kubeletsCanReport() && !d.busy():
 		return finding(JoinUnfinished, Problem, h.Name, "the worker %s hasn't finished joining", h.Name).
-			fix(d.command("To finish that", "ha-join", h.Target)), true
+			fix(d.command("To finish that", "join", h.Target)), true
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
 		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
-			fix(d.command("To change that", "ha-init")), true
+			fix(d.command("To change that", "apply")), true
 	case w.Joined() && id.HasCA(w.CA) && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
 		return finding(NodeNotReady, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
 			detail("A kubelet only registers when it starts, and a restore deletes Nodes that are newer than the backup.").
@@ -195,7 +195,7 @@ func (d *diagnosis) checkRisks() {
 	for _, h := range d.Hosts() {
 		if h.NeedsReboot && !d.isExplained(h.Name) {
 			d.findings.add(finding(RebootNeeded, Warning, h.Name, "updates are waiting for a reboot on "+theHosts).
-				fix(d.command("To reboot one host after the other", "ha-update", "--reboot=if-needed")))
+				fix(d.command("To reboot one host after the other", "reboot", "--if-needed")))
 		}
 	}
 	d.checkZones()
@@ -226,7 +226,7 @@ func (d *diagnosis) checkZones() {
 		}
 		for _, name := range names {
 			f := finding(ZoneHasQuorum, Warning, name, theHosts+" are in the zone %s, so etcd loses its quorum with it", zone)
-			d.findings.add(f.fix(byHand("Spread the controllers over three zones, with kubectl ha-eject --replace-with.")))
+			d.findings.add(f.fix(byHand("Spread the controllers over three zones, with kubectl ha eject --replace-with.")))
 		}
 	}
 }

@@ -8,9 +8,9 @@ func (d *diagnosis) checkKubeconfigs() {
 	}
 	unseen := len(d.Controllers) == 0 // their certificates may be just as old
 	needsRestart := unseen || len(d.findings.With(CertificateExpiring, CAExpiring)) > 0
-	renew := d.command("To renew it", "ha-update")
+	renew := d.command("To renew it", "apply")
 	if needsRestart {
-		renew = d.command("To renew it", "ha-update", "--restart")
+		renew = d.command("To renew it", "restart")
 	}
 	for _, a := range d.Admins {
 		var f Finding

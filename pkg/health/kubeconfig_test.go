@@ -20,11 +20,11 @@ func TestKubeconfigs(t *testing.T) {
 		want        string
 	}{
 		"valid":                {31 * day, "", ""},
-		"expires soon":         {29 * day, "", "kubeconfig-expiring: kubectl ha-update" + renew},
-		"expired":              {-day, "", "kubeconfig-expired: kubectl ha-update" + renew},
+		"expires soon":         {29 * day, "", "kubeconfig-expiring: kubectl ha apply" + renew},
+		"expired":              {-day, "", "kubeconfig-expired: kubectl ha apply" + renew},
 		"all expire soon":      {day, CertificateExpiring, ""},
 		"all have expired":     {-day, CertificateExpired, ""},
-		"the others will, too": {-day, CertificateExpiring, "kubeconfig-expired: kubectl ha-update --restart" + renew},
+		"the others will, too": {-day, CertificateExpiring, "kubeconfig-expired: kubectl ha restart" + renew},
 	} {
 		now := time.Now()
 		d := &diagnosis{findings: Findings{{ID: c.controllers}}, Snapshot: &Snapshot{

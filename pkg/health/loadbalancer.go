@@ -95,7 +95,7 @@ func (d *diagnosis) balancerRow() Row {
 	updating := d.findings.With(Interrupted, AddressChanged, MemberRemoved, StaleObject, JoinUnfinished, CommandRunning)
 	updating = slices.DeleteFunc(updating, func(f Finding) bool { // an update and a reboot need all servers
 		isReboot := f.Severity == Warning && d.objects().Maintenance.Reboot.Unfinished(d.Taken)
-		return f.ID == Interrupted && (isReboot || firstCommand(f.Fix) == "ha-update")
+		return f.ID == Interrupted && (isReboot || firstCommand(f.Fix) == "apply")
 	})
 	if len(updating) > 0 || !d.Etcd.HasQuorum() { // their fixes also update HAProxy
 		row.Findings = row.Findings.Without(HAProxyOutdated)
@@ -105,7 +105,7 @@ func (d *diagnosis) balancerRow() Row {
 		for _, name := range unreachable[0].Hosts {
 			row.add(finding(BalancerDown, Problem, name, "there's no response from the load balancer on "+theHosts).
 				detail(unreachable[0].Detail).fix(powerOn()).
-				otherwise(byHand("If it's lost for good, set up a host with the same address."), d.command("", "ha-init")))
+				otherwise(byHand("If it's lost for good, set up a host with the same address."), d.command("", "apply")))
 		}
 	}
 	return row
@@ -150,7 +150,7 @@ func (s *Snapshot) StaysDrained(member etcd.Member) bool {
 func LoadBalancers(balancers []LoadBalancer, controllers []haproxy.BackendServer, now time.Time,
 	selection Selection) Row {
 	row := Row{ID: "load-balancers", Title: "Load balancers"}
-	repair := run("To repair it", selection.Command("ha-init")...)
+	repair := run("To repair it", selection.Command("apply")...)
 	healthy, unchecked := 0, 0
 	for _, b := range balancers {
 		findings := b.check(controllers, now, repair)

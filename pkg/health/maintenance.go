@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Values of kube.DrainAnnotation while ha-update has taken a host out of service.
+// Values of kube.DrainAnnotation while ha apply has taken a host out of service.
 const (
-	MaintenanceMark = "kubectl ha-update --start-maintenance"
-	RebootMark      = "kubectl ha-update --reboot"
+	MaintenanceMark = "kubectl ha maintenance start"
+	RebootMark      = "kubectl ha reboot"
 )
 
 // BootTime is how long a server may take to reboot.
 const BootTime = 20 * time.Minute
 
-// OutOfService reports whether a value of kube.DrainAnnotation is from ha-update.
+// OutOfService reports whether a value of kube.DrainAnnotation is from ha apply.
 func OutOfService(mark string) bool { return mark == MaintenanceMark || mark == RebootMark }
 
 // MemberMark returns a controller's value of kube.DrainAnnotation. Without an EtcdMember, found is false.
@@ -31,7 +31,7 @@ func (s *Snapshot) MemberMark(c Controller) (mark string, found bool) {
 func (d *diagnosis) checkMaintenance() {
 	for _, n := range d.objects().Nodes {
 		if OutOfService(n.DrainedBy) && !d.isControllerNode(n.Name) { // any kubelet can annotate its Node
-			eject := d.command("If it's lost for good", "ha-eject", n.Name)
+			eject := d.command("If it's lost for good", "eject", n.Name)
 			d.findings.add(d.maintenance(n.Name, n.DrainedBy).otherwise(eject))
 			d.explain(n.Name)
 		}
@@ -66,7 +66,7 @@ func (d *diagnosis) inMaintenance(c Controller) *Finding {
 }
 
 func (d *diagnosis) maintenance(name, mark string) Finding {
-	end := d.command("To put it back in service", "ha-update", "--end-maintenance", name)
+	end := d.command("To put it back in service", "maintenance", "end", name)
 	switch {
 	case mark == MaintenanceMark:
 		return finding(Maintenance, Warning, name, "%s is out of service for maintenance", name).fix(end)
@@ -104,13 +104,13 @@ func BalancersInMaintenance(s *Snapshot, addresses []string) Findings {
 	return findings
 }
 
-// ControllerOutOfService reports whether ha-update has taken the controller out of service.
+// ControllerOutOfService reports whether ha apply has taken the controller out of service.
 func (s *Snapshot) ControllerOutOfService(c Controller) bool {
 	mark, _ := s.MemberMark(c)
 	return OutOfService(mark)
 }
 
-// WorkerOutOfService reports whether ha-update has taken the worker out of service.
+// WorkerOutOfService reports whether ha apply has taken the worker out of service.
 func (s *Snapshot) WorkerOutOfService(w Worker) bool {
 	n, _ := s.NodeOf(w.Host)
 	return OutOfService(n.DrainedBy)

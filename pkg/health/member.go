@@ -60,7 +60,7 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 		return new(finding(NotChecked, Unknown, c.Name, "k0s doesn't run its own etcd on "+theHosts))
 	case d.CA() == "" && !c.EtcdData: // only an unreachable host could tell whether there's a control plane
 		return new(finding(NotJoined, Warning, c.Name, "there's no controller on "+theHosts+" yet").
-			fix(d.command("Once all hosts are reachable", "ha-init")))
+			fix(d.command("Once all hosts are reachable", "apply")))
 	case c.LostData(d.Etcd) && c.EtcdData:
 		return new(d.removed(c))
 	case c.LostData(d.Etcd):
@@ -95,12 +95,12 @@ func (d *diagnosis) unfinishedJoin(c Controller) Finding {
 	if c.Crashing {
 		purpose = "Solve the cause. To finish the join"
 	}
-	actions := []Action{d.command(purpose, "ha-join", c.Target)}
+	actions := []Action{d.command(purpose, "join", c.Target)}
 	if c.joinsWithPreviousAddress() {
 		stop := c.serviceAction("It tries to join with a previous address. To end that", "stop", k0s.ControllerService)
 		actions = append([]Action{stop}, actions...)
 	}
-	return f.fix(actions...).otherwise(d.command("To remove it instead", "ha-eject", c.Name))
+	return f.fix(actions...).otherwise(d.command("To remove it instead", "eject", c.Name))
 }
 
 // joinsWithPreviousAddress reports whether k0s keeps adding a learner for an address that its host no longer has.
@@ -215,7 +215,7 @@ func (d *diagnosis) memberCause(member etcd.Member, c Controller) *Finding {
 		return new(f.fix(checkPeerPort()))
 	case !c.Listed && !member.Idle() && d.Selection.File != "":
 		return new(finding(MemberUnlisted, Problem, member.Name, "%s (%s) is a controller, but isn't in %s", member.Name,
-			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "ha-join", member.PeerHost())).
+			member.PeerHost(), d.Selection.File).fix(d.command("To add it to the file", "join", member.PeerHost())).
 			otherwise(byHand("If that fails, add its entry yourself.")))
 	}
 	return nil
@@ -247,13 +247,13 @@ func (d *diagnosis) checkObjects() {
 			if !o.Joined {
 				f.Severity = Warning
 			}
-			d.findings.add(f.fix(d.command("To delete them", "ha-eject", o.Name)))
+			d.findings.add(f.fix(d.command("To delete them", "eject", o.Name)))
 			d.explain(o.Node())
 		case found && member.Name != "" && !strings.EqualFold(member.Name, o.Name):
 			d.findings.add(stale.detail("Its member has another name now: " + member.String()).fix(remove))
 		case !found || !o.Joined || o.PeerAddress.IsValid() && !member.HasAddress(o.PeerAddress):
 			d.findings.add(stale.detail("k0s updates it when it starts.").
-				fix(d.command("To restart k0s safely", "ha-update", "--restart")))
+				fix(d.command("To restart k0s safely", "restart")))
 		}
 	}
 }

@@ -120,8 +120,8 @@ func TooOld(nodes []kube.Node, api k0s.Version, selection Selection) Findings {
 		findings.add(finding(VersionSkew, Warning, n.Name, "the kubelet is too old for Kubernetes v%d.%d on "+theHosts,
 			api.Major, api.Minor).
 			fix(byHand("Power the host on, and make sure that it's in the cluster file."),
-				run("", selection.Command("ha-update")...)).
-			otherwise(run("If you no longer need it", selection.Command("ha-eject", n.Name)...)))
+				run("", selection.Command("apply")...)).
+			otherwise(run("If you no longer need it", selection.Command("eject", n.Name)...)))
 	}
 	return findings
 }

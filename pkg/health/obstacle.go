@@ -10,30 +10,30 @@ import (
 )
 
 // Obstacles returns the findings because of which a command that changes the control plane has to refuse, such as
-// "ha-join". A finding never prevents the command that its fix begins with. Commands have more checks of their own.
+// "join". A finding never prevents the command that its fix begins with. Commands have more checks of their own.
 func Obstacles(s *Snapshot, command string) Findings {
-	if command == "ha-init" && s.CA() == "" { // there's no quorum to lose, and its own checks list all problems at once
+	if command == "init" && s.CA() == "" { // there's no quorum to lose, and its own checks list all problems at once
 		return nil
 	}
-	// These keep any command from working on all controllers. ha-eject can still remove one of them.
+	// These keep any command from working on all controllers. ha eject can still remove one of them.
 	ids := []ID{
 		CertificateExpired, CAExpired, AddressChanged, AddressWrong, ConfigInvalid, ServiceMissing, DataLost,
 		RestoreUnfinished,
 	}
 	switch command {
-	case "ha-eject":
+	case "eject":
 		ids = []ID{RestoreUnfinished}
-	case "ha-init", "ha-update":
+	case "init", "apply", "restart", "reboot":
 		ids = append(ids, HostDown, MemberRemoved)
 	}
 	// Without a quorum, everything that has caused that is in the way.
 	if !s.Etcd.HasQuorum() {
 		ids = append(ids, HostDown, DiskFull, CertificateExpired, CAExpired, AddressChanged, DataLost, EtcdDown, EtcdIsolated)
 	}
-	if !s.Etcd.HasQuorum() && command != "ha-init" { // it starts k0s
+	if !s.Etcd.HasQuorum() && command != "init" { // it starts k0s
 		ids = append(ids, NoControlPlane, K0sStopped, Interrupted)
 	}
-	if ids = append(ids, EtcdCorrupt, EtcdSplit); command != "ha-update" { // it raises the quota
+	if ids = append(ids, EtcdCorrupt, EtcdSplit); command != "apply" { // it raises the quota
 		ids = append(ids, EtcdFull)
 	}
 	return slices.DeleteFunc(controllerFindings(s).Of(Problem).With(ids...), func(f Finding) bool {
@@ -41,10 +41,10 @@ func Obstacles(s *Snapshot, command string) Findings {
 	})
 }
 
-// NeedsRepair reports whether a controller has a problem that ha-eject, ha-recover or ha-update can solve. These commands
+// NeedsRepair reports whether a controller has a problem that ha eject, ha recover or ha apply can solve. These commands
 // need a load balancer that's set up, unless they restore a backup.
 func NeedsRepair(s *Snapshot) bool {
-	repairs := []string{"ha-eject", "ha-recover", "ha-update"}
+	repairs := []string{"eject", "recover", "apply", "restart", "maintenance"}
 	findings := append(controllerFindings(s).Of(Problem), InMaintenance(s)...)
 	return len(findings.With(RestoreUnfinished)) == 0 && slices.ContainsFunc(findings, func(f Finding) bool {
 		return slices.Contains(repairs, firstCommand(f.Fix)) || slices.Contains(repairs, firstCommand(f.Otherwise))
@@ -75,7 +75,7 @@ func NoQuorum(s *Snapshot) []error {
 	if causes := controllerFindings(s).Without(NotJoined).Errors(); len(causes) > 0 {
 		return causes
 	}
-	return []error{fmt.Errorf("etcd has no quorum: to see why, run `%s`", shell.Join(s.Selection.Command("ha-status")))}
+	return []error{fmt.Errorf("etcd has no quorum: to see why, run `%s`", shell.Join(s.Selection.Command("status")))}
 }
 
 // NotServing returns why the API servers of these members don't serve clients. It's empty if all of them do.
@@ -91,7 +91,7 @@ func NotServing(s *Snapshot, members ...etcd.Member) []error {
 			problems = append(problems, causes...)
 		default:
 			problems = append(problems, fmt.Errorf("the API server of %s isn't ready: to see why, run `%s`", member,
-				shell.Join(s.Selection.Command("ha-status"))))
+				shell.Join(s.Selection.Command("status"))))
 		}
 	}
 	return problems
@@ -100,8 +100,8 @@ func NotServing(s *Snapshot, members ...etcd.Member) []error {
 // firstCommand returns the name of the first of our commands among the actions, or "".
 func firstCommand(actions []Action) string {
 	for _, a := range actions {
-		if len(a.Command) > 1 && a.Command[0] == "kubectl" {
-			return a.Command[1]
+		if name := a.name(); name != "" {
+			return name
 		}
 	}
 	return ""
@@ -122,16 +122,24 @@ func Misplaced(s *Snapshot, controllers []Controller, members []etcd.Member) []e
 		switch {
 		case i >= 0 && members[i].Idle():
 			problems = append(problems, fmt.Errorf("%s: it began to join with the address %s: to start over, run `%s`",
-				c.ID, members[i].PeerHost(), selection.Suggest("kubectl ha-eject "+c.Name+" --edit-file=false")))
+				c.ID, members[i].PeerHost(), selection.Suggest("kubectl ha eject "+c.Name+" --edit-file=false")))
 		case i >= 0:
 			problems = append(problems, fmt.Errorf("%s: etcd lists it at %s, not at %s: if its address has changed, "+
 				"run `%s`. Otherwise, correct privateAddress in the cluster file",
-				c.ID, strings.Join(members[i].PeerURLs, ", "), c.Address, selection.Suggest("kubectl ha-update")))
+				c.ID, strings.Join(members[i].PeerURLs, ", "), c.Address, selection.Suggest("kubectl ha apply")))
 		case c.HasJoined() || c.hasVoted(s.Etcd): // k0s can't join with old data
-			eject := selection.Suggest(fmt.Sprintf("kubectl ha-eject %s --edit-file=false", c.Address))
+			eject := selection.Suggest(fmt.Sprintf("kubectl ha eject %s --edit-file=false", c.Address))
 			problems = append(problems, fmt.Errorf("%s: found the data of an etcd member that the cluster no longer has: "+
 				"run `%s` first", c.ID, eject))
 		}
 	}
 	return problems
+}
+
+// name returns the name of our command that the action runs, such as "join". For other actions, it's empty.
+func (a Action) name() string {
+	if len(a.Command) < 3 || a.Command[0] != "kubectl" || a.Command[1] != "ha" {
+		return ""
+	}
+	return a.Command[2]
 }

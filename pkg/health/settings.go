@@ -23,7 +23,7 @@ func (d *diagnosis) settingsRows() []Row {
 	case s.Changes != "" && !d.willUpdate():
 		f := finding(SettingsDiffer, Problem, "", "the cluster file has changes that aren't applied").detail(s.Changes)
 		f.Hosts = s.Hosts
-		row.add(d.withoutExplained(Findings{f.fix(d.command("To apply them", "ha-update"))})...)
+		row.add(d.withoutExplained(Findings{f.fix(d.command("To apply them", "apply"))})...)
 	}
 	return []Row{row}
 }
@@ -31,7 +31,7 @@ func (d *diagnosis) settingsRows() []Row {
 // willUpdate reports whether the fix of a problem also applies the cluster file.
 func (d *diagnosis) willUpdate() bool {
 	for _, f := range d.findings.Of(Problem) {
-		if slices.ContainsFunc(f.Fix, func(a Action) bool { return slices.Index(a.Command, "ha-update") == 1 }) {
+		if slices.ContainsFunc(f.Fix, func(a Action) bool { return a.name() == "apply" }) {
 			return true
 		}
 	}

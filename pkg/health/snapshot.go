@@ -60,8 +60,10 @@ const (
 type Host struct {
 	ID     string // identifies it in a plan; see config.Connection.ID
 	Name   string // its hostname, or its address if SSH fails
-	Target string // its address for SSH, as an argument of ha-join
+	Target string // its address for SSH, as an argument of ha join
 	SSH    *Cause `json:",omitempty"` // if it's set, the fields below are unknown
+
+	Leaving bool `json:",omitempty"` // its entry has `reset: true`; see DropRemoved
 
 	Addresses        []netip.Addr  // of its interfaces
 	ClockOffset      time.Duration // its clock minus ours
@@ -112,7 +114,7 @@ type Controller struct {
 	Doubt   *Cause     `json:",omitempty"` // why that server isn't known to be ready, with the same version
 	Zone    string     // from the label topology.kubernetes.io/zone in its flags
 
-	// ha-eject finds its target by these fields, too. They're only observed for plans.
+	// ha eject finds its target by these fields, too. They're only observed for plans.
 	Aliases      []string   `json:",omitempty"` // other names, from the cluster file and the host
 	FileAddress  netip.Addr `json:",omitzero"`  // its privateAddress, or else its IP address for SSH
 	NodeOverride string     `json:",omitempty"` // from --hostname-override in k0s's service
@@ -266,7 +268,7 @@ type Objects struct {
 	Releases      []k0s.Release        `json:",omitempty"`
 	Upgrade       *Upgrade             `json:",omitempty"`
 	Maintenance   kube.Maintenance     `json:",omitzero"`
-	// Interrupted is a command that has ended without releasing its Lease, such as "ha-join".
+	// Interrupted is a command that has ended without releasing its Lease, such as "join".
 	Interrupted string                   `json:",omitempty"`
 	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running
 }

@@ -30,7 +30,7 @@ func (d *diagnosis) syncerRows() []Row {
 		row.Summary = "not installed"
 		if d.Settings != nil && d.Settings.Syncer && d.writable() {
 			row.add(finding(SyncerDown, Warning, "", "the cluster file enables the syncer, but it hasn't started").
-				fix(d.command("To install it", "ha-init")).otherwise(why))
+				fix(d.command("To install it", "apply")).otherwise(why))
 		}
 		return []Row{row}
 	case !objects.SyncerRenewed.IsZero() && age > maxLeaseAge: // so the statuses are outdated
@@ -38,7 +38,7 @@ func (d *diagnosis) syncerRows() []Row {
 		if d.writable() {
 			row.add(finding(SyncerDown, Problem, "", "the syncer isn't running, or can't reach the API").
 				detail("HAProxy keeps its current backend servers.").
-				fix(run("To install it again", d.Selection.Command("ha-init")...)).
+				fix(run("To install it again", d.Selection.Command("apply")...)).
 				otherwise(why))
 		}
 		return []Row{row}
@@ -48,7 +48,7 @@ func (d *diagnosis) syncerRows() []Row {
 		if s.Result != kube.SyncerSuccess && s.Result != kube.SyncerPostponed && !d.explainsSyncer(s) {
 			row.Summary = "has a problem"
 			row.add(finding(SyncerFailing, Problem, s.LoadBalancer, "the syncer can't update HAProxy on "+theHosts).
-				detail(s.Result + ": " + s.Message).fix(d.command("To repair its access", "ha-init")).
+				detail(s.Result + ": " + s.Message).fix(d.command("To repair its access", "apply")).
 				otherwise(run("To see its log", kubectl("logs", "deployment/"+kube.SyncerName)...)))
 		}
 		if s.Since.After(last) {

@@ -12,7 +12,7 @@ type Unfinished struct {
 	// Hooks says that a command has begun to set up the host, but hasn't run its "after" hooks.
 	Hooks bool `json:",omitempty"`
 	// Update says that the host still has its previous settings for a rollback. On workers, it's only observed for
-	// ha-update.
+	// ha apply.
 	Update bool `json:",omitempty"`
 	// Checkpoint is from a recovery, restore or move of a controller.
 	Checkpoint *k0s.Checkpoint `json:",omitempty"`
@@ -25,7 +25,7 @@ type Phase string
 const (
 	PhaseNone      Phase = "none"
 	PhaseRestoring Phase = "restoring" // a restore has steps left that need the backup
-	PhaseRestored  Phase = "restored"  // a restore only has the steps of ha-init left
+	PhaseRestored  Phase = "restored"  // a restore only has the steps of ha init left
 	PhaseStopped   Phase = "stopped"   // a recovery has stopped k0s
 	PhaseIsolated  Phase = "isolated"  // a recovery has made the controller the only member of its etcd
 	PhaseJoining   Phase = "joining"   // the other controllers were joining this one after a recovery
@@ -56,20 +56,20 @@ func (u Unfinished) Phase() Phase {
 	return PhaseNone
 }
 
-// Command returns the command that has to finish first: "ha-update", "ha-recover", or "" for none.
+// Command returns the command that has to finish first: "apply", "recover", or "" for none.
 func (u Unfinished) Command() string {
 	switch u.Phase() {
 	case PhaseNone:
 		return ""
 	case PhaseMoving, PhaseUpdating:
-		return "ha-update"
+		return "apply"
 	default:
-		return "ha-recover"
+		return "recover"
 	}
 }
 
-// Recovers reports whether ha-recover hasn't finished on the controller.
-func (c Controller) Recovers() bool { return c.Unfinished.Command() == "ha-recover" }
+// Recovers reports whether ha recover hasn't finished on the controller.
+func (c Controller) Recovers() bool { return c.Unfinished.Command() == "recover" }
 
 // anyIn reports whether a command has stopped in this phase on one of the controllers.
 func (s *Snapshot) anyIn(phase Phase) bool {

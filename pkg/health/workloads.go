@@ -14,7 +14,7 @@ import (
 type Workloads struct {
 	Manifests *k0s.Manifests `json:",omitempty"` // nil if they're unknown, or if the controller applies none
 	Unknown   *Cause         `json:",omitempty"` // why Manifests couldn't be listed
-	// Planned has the digests of the manifests that the cluster file has for the host. A digest is empty if ha-update is
+	// Planned has the digests of the manifests that the cluster file has for the host. A digest is empty if ha apply is
 	// going to download the file.
 	Planned map[string]string `json:",omitempty"`
 
@@ -23,12 +23,12 @@ type Workloads struct {
 }
 
 // LeaderChange returns the reasons against stopping k0s on a working controller: the next leader of k0s could delete
-// objects or Helm releases. If a finding's fix is ha-update, Otherwise says how to do without that command.
+// objects or Helm releases. If a finding's fix is ha apply, Otherwise says how to do without that command.
 func LeaderChange(s *Snapshot) Findings {
 	d := &diagnosis{Snapshot: s}
 	manifests := d.differingManifests(d.leaders()).Of(Problem)
 	if len(manifests) > 0 && len(d.differingManifests(updated(d.leaders())).Of(Problem)) == 0 {
-		update := d.command("To apply the files in the cluster file", "ha-update")
+		update := d.command("To apply the files in the cluster file", "apply")
 		manifests[0] = manifests[0].otherwise(manifests[0].Fix...).fix(update)
 	}
 	return slices.Concat(d.unknownManifests(), manifests, d.differingCharts())
@@ -45,7 +45,7 @@ func Removal(s *Snapshot) Findings {
 	return findings
 }
 
-// ManifestsAfterUpdate is like LeaderChange, for the manifests that the controllers have after ha-update. So it doesn't
+// ManifestsAfterUpdate is like LeaderChange, for the manifests that the controllers have after ha apply. So it doesn't
 // keep that command from finishing its own work.
 func ManifestsAfterUpdate(s *Snapshot) Findings {
 	d := &diagnosis{Snapshot: s}
@@ -60,7 +60,7 @@ func ManifestsAfterUpdate(s *Snapshot) Findings {
 	return append(d.unknownManifests(), findings...)
 }
 
-// checkWorkloads leaves differences to settingsRows if ha-update removes them.
+// checkWorkloads leaves differences to settingsRows if ha apply removes them.
 func (d *diagnosis) checkWorkloads() {
 	if d.busy() || !d.Etcd.HasQuorum() { // a command changes one controller after the other
 		return
@@ -185,7 +185,8 @@ func (d *diagnosis) differingCharts() Findings {
 	edit := byHand("To do it by hand, correct the charts in %s on %s, and restart k0s there.", k0s.ConfigPath, List(hosts))
 	return Findings{f.detail(firstLines(lines)).fix(
 		byHand("List the charts that you want to keep in spec.extensions.helm.charts in the cluster file."),
-		d.command("To apply that list", "ha-update", "--restart"),
+		d.command("To apply that list", "apply"),
+		d.command("If that changes nothing, k0s hasn't read the list yet", "restart"),
 	).otherwise(edit)}
 }
 

@@ -64,7 +64,7 @@ func TestWhatManifestsPrevent(t *testing.T) {
 				got = append(got, strings.Fields(everything)[i])
 			}
 			for _, f := range findings {
-				if firstCommand(f.Fix) == "ha-update" && len(ManifestsAfterUpdate(s.Snapshot)) > 0 {
+				if firstCommand(f.Fix) == "apply" && len(ManifestsAfterUpdate(s.Snapshot)) > 0 {
 					t.Errorf("%s: the fix is refused: %v", name, f)
 				}
 			}

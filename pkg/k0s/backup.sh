@@ -1,5 +1,5 @@
 #!/bin/sh
-# Backs up this controller. `kubectl ha-backup schedule` has installed this script, and a systemd timer runs it. To run it now, use
+# Backs up this controller. `kubectl ha backup schedule` has installed this script, and a systemd timer runs it. To run it now, use
 # `systemctl start kubectl-ha-backup`. It needs coreutils or busybox.
 set -eu
 umask 077
@@ -10,7 +10,7 @@ now=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 
 # FUNCTIONS
 
-# Annotates this controller's EtcdMember, which `kubectl ha-status` and the syncer read.
+# Annotates this controller's EtcdMember, which `kubectl ha status` and the syncer read.
 annotate() { "$K0S" kubectl --data-dir "$DATA_DIR" annotate etcdmember "$host" --overwrite "$@" >/dev/null; }
 
 # If there's no backup, the cluster still has to know that there should be one.

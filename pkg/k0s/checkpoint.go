@@ -24,14 +24,14 @@ type Checkpoint struct {
 
 	// Backup is the checksum of the snapshot that a restore has created the data from.
 	Backup []byte `json:"backup,omitempty"`
-	// Restoring is set until a restore has run the steps that need the backup. After those, ha-init can finish it.
+	// Restoring is set until a restore has run the steps that need the backup. After those, ha init can finish it.
 	Restoring bool `json:"restoring,omitempty"`
 	// Restored is when the run began that finished those steps.
 	Restored time.Time `json:"restored,omitzero"`
 	// OutOfService has the SSH addresses of the workers that were out of service when a restore began.
 	OutOfService []string `json:"outOfService,omitempty"`
 
-	// MovedFrom is the host's previous address, while ha-update moves it to a new one.
+	// MovedFrom is the host's previous address, while ha apply moves it to a new one.
 	MovedFrom string `json:"movedFrom,omitempty"`
 
 	EtcdCluster uint64        `json:"etcdCluster,omitempty"` // ID of etcd's cluster, which a restore changes

@@ -71,7 +71,7 @@ type Folders struct {
 // ResetCommand returns the command with which users run ResetScript on a host with these folders. It leaves the host to
 // the user, because the address of an unreachable host may now be another one's.
 func (f Folders) ResetCommand(flags ...string) string {
-	words := append([]string{"kubectl", "ha-reset", "script"}, flags...)
+	words := append([]string{"kubectl", "ha", "reset", "script"}, flags...)
 	if f.Data != "" {
 		words = append(words, "--data-dir", f.Data)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // ErrAlarm means that the API can't write because of an etcd alarm.
-var ErrAlarm = errors.New("etcd accepts no writes because of an alarm: run `kubectl etcd-members alarms -f FILE`")
+var ErrAlarm = errors.New("etcd accepts no writes because of an alarm: run `kubectl ha etcd-members alarms -f FILE`")
 
 // markAlarm adds ErrAlarm to an API error that's caused by an etcd alarm. An alarm about any member blocks writes to
 // the whole cluster. NOSPACE blocks adding and changing keys, and CORRUPT blocks everything (etcd v3.6.14,

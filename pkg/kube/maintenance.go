@@ -19,7 +19,7 @@ type Maintenance struct {
 	Reboot    Reboot            `json:",omitzero"`
 }
 
-// Reboot is the progress of `kubectl ha-update --reboot`. It can make a run skip hosts, but never adds one.
+// Reboot is the progress of `kubectl ha reboot`. It can make a run skip hosts, but never adds one.
 type Reboot struct {
 	Request string    `json:"request"` // digest of the command's arguments
 	Updated time.Time `json:"updated"`

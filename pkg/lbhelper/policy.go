@@ -113,7 +113,7 @@ func (p *Policy) check(current *haproxy.Current, servers []haproxy.BackendServer
 		allowed := slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Contains(s.Address) })
 		if !allowed && !hasServer(current, s.Address) {
 			errs = append(errs, fmt.Errorf("server %s: this host's policy doesn't allow the address %s: "+
-				"add its network to spec.syncer.networks in the cluster file, and run kubectl ha-init",
+				"add its network to spec.syncer.networks in the cluster file, and run kubectl ha apply",
 				s.Name, s.Address))
 		}
 	}

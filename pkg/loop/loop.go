@@ -32,6 +32,7 @@ type Cluster interface {
 }
 
 // Plan observes the cluster, and returns a plan whose first stage has passed its checks. It changes nothing.
+// The first stage is checked last, because the cluster keeps what those checks find for the actions.
 func Plan(ctx context.Context, cluster Cluster, goal plan.Goal) (plan.Plan, error) {
 	state, err := cluster.Observe(ctx)
 	if err != nil {
@@ -40,6 +41,11 @@ func Plan(ctx context.Context, cluster Cluster, goal plan.Goal) (plan.Plan, erro
 	p := plan.Make(state, goal)
 	if len(p) == 0 {
 		return nil, nil
+	}
+	for _, stage := range p.Ahead() {
+		if err := cluster.Check(ctx, stage); err != nil {
+			return p, err
+		}
 	}
 	return p, cluster.Check(ctx, p[0])
 }
@@ -59,7 +65,7 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 		if err != nil {
 			return err
 		}
-		p := plan.Make(state, goal)
+		p := plan.Make(state, goal, done...)
 		if len(p) == 0 {
 			return nil
 		}
@@ -73,7 +79,7 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 		if len(unseen) > 0 {
 			return &ChangedError{Unseen: unseen}
 		}
-		if slices.ContainsFunc(done, func(stage plan.Stage) bool { return sameActions(stage, p[0]) }) {
+		if !p[0].Last && slices.ContainsFunc(done, func(stage plan.Stage) bool { return sameActions(stage, p[0]) }) {
 			return ErrNoProgress
 		}
 		if ctx, err = cluster.Lock(ctx, p[0]); err != nil {
@@ -95,7 +101,7 @@ func sameActions(a, b plan.Stage) bool {
 }
 
 // ErrNoProgress means that the same stage would have to run a second time.
-var ErrNoProgress = errors.New("something has undone this command's changes: see `kubectl ha-status -f FILE`")
+var ErrNoProgress = errors.New("something has undone this command's changes: see `kubectl ha status -f FILE`")
 
 // ChangedError means that the cluster has changed since the user confirmed the plan, and that the new plan has other
 // consequences.

@@ -45,6 +45,11 @@ const (
 	DeletesData
 )
 
+// String returns the risk's name in JSON.
+func (r Risk) String() string {
+	return [...]string{"none", "restarts", "evicts-pods", "deletes-data"}[r]
+}
+
 // Consequence is something that must not happen unless the user has seen it in the plan.
 type Consequence struct {
 	Risk     Risk

@@ -299,7 +299,7 @@ type RemoveFromConfigMap struct {
 func (RemoveFromConfigMap) Describe() Description { return ConfigMap.Describe() }
 
 // RecordRemoval saves Target.Argument in the ConfigMap kubectl-ha. Once nothing else is left of the host, this record
-// lets ha-eject distinguish a rerun from a misspelled name.
+// lets ha eject distinguish a rerun from a misspelled name.
 type RecordRemoval struct {
 	Removal
 	noEffect

@@ -12,7 +12,7 @@ import (
 // RenewCertificates restarts controllers whose certificates have expired. A renewed etcd member can't connect to
 // members with expired certificates, so it may have no quorum until the next controller has restarted. Meanwhile, the
 // members with expired certificates keep their quorum over existing connections.
-type RenewCertificates struct{ Restart }
+type RenewCertificates struct{ Restarting }
 
 // Describe implements Action.
 func (a RenewCertificates) Describe() Description {
@@ -82,7 +82,7 @@ func (a MoveMembers) effect(p prediction) {
 
 // RestartMoved restarts k0s with the new addresses, unless an interrupted run has done that.
 type RestartMoved struct {
-	Restart
+	Restarting
 	Moves Moves
 }
 
@@ -143,7 +143,7 @@ func (a FinishMove) effect(p prediction) {
 }
 
 // RaiseQuota restarts the members of a full etcd with the quota in the cluster file.
-type RaiseQuota struct{ Restart }
+type RaiseQuota struct{ Restarting }
 
 // Describe implements Action.
 func (a RaiseQuota) Describe() Description { return a.describe("raise-quota", "Raise etcd's quota") }
@@ -175,7 +175,7 @@ func (DisarmAlarm) effect(p prediction) {
 
 // RestartFailed restarts failed controllers with the settings in the cluster file, but with their present version.
 type RestartFailed struct {
-	Restart
+	Restarting
 	Losses
 	// Down are the hosts whose etcd or API server has failed. If one recovers by itself, it serves clients again. The
 	// repair then skips that controller, and the update stage changes its settings.
@@ -192,15 +192,28 @@ func (a RestartFailed) effect(p prediction) {
 		d := &c.Drift
 		d.Repairable, d.WorkerConfig = false, false
 		if !upgrades(*d) && d.Dynamic == d.RepairDynamic {
-			d.Changes = nil
+			d.Changes, d.Inherited = nil, nil
 		}
 		c.Config = nil
 		p.restart(c)
 	})
 }
 
+// RestartDown restarts controllers whose etcd or API server has failed, unless they've recovered by themselves.
+type RestartDown struct {
+	Restarting
+	Losses
+}
+
+// Describe implements Action.
+func (a RestartDown) Describe() Description {
+	return a.describe("restart-failed", "Restart the failed controllers", a.consequences()...)
+}
+
+func (a RestartDown) effect(p prediction) { p.eachController(a.Hosts, p.restart) }
+
 // ReviveAPI restarts controllers with the settings from before an interrupted update.
-type ReviveAPI struct{ Restart }
+type ReviveAPI struct{ Restarting }
 
 // Describe implements Action.
 func (a ReviveAPI) Describe() Description {

@@ -74,6 +74,8 @@ func (a InstallK0s) effect(p prediction) {
 // InstallPackages is like InstallK0s. At the same time, it installs the packages that load balancers lack.
 type InstallPackages struct {
 	Hosts []Host // that get k0s
+	// Running says that the hosts get the version that the cluster runs, because the one in the file is still to come.
+	Running bool
 }
 
 // Describe implements Action.
@@ -81,7 +83,7 @@ func (a InstallPackages) Describe() Description {
 	return Description{ID: "install-k0s", Title: "Install k0s and packages", Hosts: a.Hosts}
 }
 
-func (a InstallPackages) effect(p prediction) { InstallK0s{On(a)}.effect(p) }
+func (a InstallPackages) effect(p prediction) { InstallK0s{On{a.Hosts}}.effect(p) }
 
 // CreateCluster starts the first controller of a new cluster.
 type CreateCluster struct{ On }
@@ -177,7 +179,9 @@ func (a JoinControllers) effect(p prediction) {
 			member := p.memberFor(c)
 			members = append(filter(members, func(m etcd.Member) bool { return !m.HasAddress(c.Address) }), member)
 			c.MemberID, c.Stored = 0, &etcd.View{Status: etcd.Status{ID: member.ID, Cluster: cluster}}
-			c.Disabled, c.Version = false, seed.Version
+			c.Disabled, c.Version, c.RunningVersion = false, seed.Version, seed.RunningVersion
+			c.Drift = seed.Drift
+			c.Drift.Changes, c.Drift.NodeChanges, c.Drift.Evicts, c.Drift.Bundles = seed.Drift.Inherited, nil, false, false
 			p.useAddress(c)
 		}
 		c.CA, c.EtcdData, c.Token, c.Unused = ca, true, false, false

@@ -12,19 +12,19 @@ import (
 
 // This file has the actions of an update.
 
-// Restart is part of the actions that restart k0s on controllers, one after the other.
-type Restart struct {
+// Restarting is part of the actions that restart k0s on controllers, one after the other.
+type Restarting struct {
 	On
 	Outage string // what clients notice; empty for nothing
 }
 
-func restartOf(s *health.Snapshot, controllers []controller) Restart {
-	return Restart{On: on(controllers), Outage: controllerOutage(s)}
+func restartOf(s *health.Snapshot, controllers []controller) Restarting {
+	return Restarting{On: on(controllers), Outage: controllerOutage(s)}
 }
 
 // describe adds the restarts to the consequences. Their text is the same for all actions, because it's often unknown
 // in advance whether a repair or the update is going to restart a controller.
-func (r Restart) describe(id, title string, consequences ...Consequence) Description {
+func (r Restarting) describe(id, title string, consequences ...Consequence) Description {
 	restarts := Consequence{Restarts, withOutage("k0s will restart on %s, one controller at a time.", r.Outage), r.Hosts}
 	return r.On.describe(id, title, append(consequences, restarts)...)
 }
@@ -153,9 +153,8 @@ func (UpdateClusterConfig) effect(p prediction) { p.Drift.Changes, p.Drift.Worke
 // UpdateControllers gives controllers their new settings, in this order. It stops at the first controller that doesn't
 // work with its new settings, and rolls that one back.
 type UpdateControllers struct {
-	Restart
+	Restarting
 	Losses
-	Renew bool // also renew certificates from a custom etcd CA
 }
 
 // Describe implements Action.
@@ -171,6 +170,19 @@ func (a UpdateControllers) effect(p prediction) {
 	})
 }
 
+// RestartControllers restarts k0s on controllers, in this order. That also renews certificates from a custom etcd CA.
+type RestartControllers struct {
+	Restarting
+	Losses
+}
+
+// Describe implements Action.
+func (a RestartControllers) Describe() Description {
+	return a.describe("restart-controllers", "Restart the controllers", a.consequences()...)
+}
+
+func (a RestartControllers) effect(p prediction) { p.eachController(a.Hosts, p.restart) }
+
 // applySettings gives a host the version and the settings in the cluster file.
 func applySettings(h *health.Host) {
 	d := &h.Drift
@@ -178,7 +190,7 @@ func applySettings(h *health.Host) {
 		h.Version, d.Version = d.Upgrade, d.Upgrade
 	}
 	d.Changes, d.Repairable, d.WorkerConfig, d.QuotaDiffers, h.Unfinished.Update = nil, false, false, false, false
-	d.Upgrade, d.PreviousVersion = "", ""
+	d.Upgrade, d.PreviousVersion, d.Inherited = "", "", nil
 }
 
 // certificateLifetime is k0s's default.

@@ -29,7 +29,7 @@ func (g OfflineDefrag) next(s *health.Snapshot) Stage {
 
 // RestartAndDefragment defragments the members of controllers, in this order. It restarts k0s first, because clients
 // keep their connections to a drained controller. Only an API server that shuts down can end those without errors.
-type RestartAndDefragment struct{ Restart }
+type RestartAndDefragment struct{ Restarting }
 
 // Describe implements Action.
 func (a RestartAndDefragment) Describe() Description {

@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
-// Eject is the goal of ha-eject: the cluster runs without a controller or worker, and the host is clean.
+// Eject is the goal of ha eject: the cluster runs without a controller or worker, and the host is clean.
 type Eject struct {
 	Target Target
 	EjectOptions
@@ -23,6 +23,7 @@ type EjectOptions struct {
 	AllowUnreachable bool   // continue even if k0s runs, but can't be stopped, because SSH fails
 	AllowUnhealthy   bool   // remove an unhealthy controller even if others are down
 	KeepData         bool   // stop k0s, but keep its data on the host
+	KeepEntry        bool   // leave the cluster file as it is
 	SkipDrain        bool
 	SkipSnapshot     bool
 }
@@ -99,14 +100,14 @@ func (e *ejection) leave() {
 func (e *ejection) cleanUp() {
 	r := e.r
 	wipes := r.Reachable() && !r.KeepData
-	e.requireIf(r.Listed, EntryCanBeRemoved)
+	e.requireIf(r.Listed && !r.KeepEntry, EntryCanBeRemoved)
 
 	e.addIf(r.Reachable(), RemoveBackups{Removal: r})
 	e.addIf(wipes && e.hasOrphanedData(), KeepOrphanedData{r})
 	e.addIf(wipes, ResetTarget{r})
 	e.addIf(e.state.Endpoint.Unicast, UpdatePeers{on(e.remaining)})
 	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r}, RecordRemoval{Removal: r})
-	e.addIf(r.Listed, RemoveFromFile{Removal: r})
+	e.addIf(r.Listed && !r.KeepEntry, RemoveFromFile{Removal: r})
 	e.add(DeleteTargetObjects{r, e.nodeDeletion(e.state, r)}, VerifyRemoval{Removal: r})
 	e.Last = true
 }
@@ -229,13 +230,13 @@ func (g Eject) removeWorker(s *health.Snapshot) Stage {
 		whyNoDrain = kubeletDown
 	}
 	stage.requireIf(r.Reachable(), WorkerCanBeReset)
-	stage.requireIf(r.Listed, EntryCanBeRemoved)
+	stage.requireIf(r.Listed && !r.KeepEntry, EntryCanBeRemoved)
 
 	stage.drain(s, r, whyNoDrain)
 	stage.addIf(w.Installed(), StopTargetWorker{r})
 	stage.addIf(r.Reachable() && !r.KeepData, ResetTarget{r})
 	stage.add(RecordRemoval{Removal: r})
-	stage.addIf(r.Listed, RemoveFromFile{Removal: r})
+	stage.addIf(r.Listed && !r.KeepEntry, RemoveFromFile{Removal: r})
 	stage.addIf(hasNode, DeleteTargetNode{r, stage.nodeDeletion(s, r)})
 	return stage
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
-// This file has the reasons why ha-eject refuses.
+// This file has the reasons why ha eject refuses.
 
 // Checks of a removal. They're about Stage.Removal.
 const (
@@ -27,7 +27,7 @@ var errNoSurvivor = errors.New("none of the remaining controllers is healthy: br
 // EjectObstacles returns the reasons why no host can be removed. Call it before FindTarget: until a restore has
 // finished, the objects in the restored cluster still refer to the original cluster's hosts.
 func EjectObstacles(s *health.Snapshot) []error {
-	switch findings := health.Obstacles(s, "ha-eject"); {
+	switch findings := health.Obstacles(s, "eject"); {
 	case len(findings) > 0:
 		return findings.Errors()
 	case len(reachable(s)) == 0:
@@ -107,7 +107,7 @@ func (e *ejection) checkIdentity(seed controller) error {
 		return fmt.Errorf("%s belongs to a different cluster than %s: correct the cluster file", c.ID, seed.ID)
 	case len(others) > 0:
 		return fmt.Errorf("%s has become the etcd member %s since the command began: see `%s`", r.Name, others[0],
-			e.state.Selection.Suggest("kubectl ha-status"))
+			e.state.Selection.Suggest("kubectl ha status"))
 	case !r.Identified && !hasRemovedMember(e.state, c) && (c.Service == "active" || c.EtcdData):
 		return fmt.Errorf("can't tell which etcd member runs on %s: no member has its name or address, and its etcd "+
 			"doesn't respond. If it's still a member, run `k0s start` on it, or correct dataDir in the file. If it "+
@@ -217,7 +217,7 @@ func (a StopTarget) CheckEtcd(s etcd.State) []error {
 // CheckReplacement returns an error if the target and its replacement are the same host or have the same name. With the
 // same name, their objects in the API couldn't be told apart.
 func (g Eject) CheckReplacement(s *health.Snapshot) error {
-	const remedy = "run `kubectl ha-eject` without --replace-with first, and then `kubectl ha-join`"
+	const remedy = "run `kubectl ha eject` without --replace-with first, and then `kubectl ha join`"
 	if g.Replacement != "" && g.Replacement == g.Target.HostID {
 		return fmt.Errorf("%s is the controller to remove: %s", g.Replacement, remedy)
 	}

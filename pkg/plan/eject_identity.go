@@ -204,7 +204,7 @@ func describeAll(all []identity) []string {
 
 // identityOf returns what the cluster file and the host itself know.
 func identityOf(c controller) identity {
-	i := identity{host: &c, member: c.OwnID(), names: append([]string{c.Target, c.Name, c.Node}, c.Aliases...)}
+	i := identity{host: &c, member: c.OwnID(), names: append([]string{c.ID, c.Target, c.Name, c.Node}, c.Aliases...)}
 	i.addresses = filter([]netip.Addr{c.FileAddress, c.Address}, netip.Addr.IsValid)
 	if address, err := netip.ParseAddr(c.Target); err == nil {
 		i.others = append(i.others, address.Unmap())

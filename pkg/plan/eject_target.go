@@ -14,7 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Target is the controller or worker that ha-eject removes, as it was when the command began. So the goal still means
+// Target is the controller or worker that ha eject removes, as it was when the command began. So the goal still means
 // the same host after its member and its objects are gone. After an interrupted run, some of its parts are missing.
 type Target struct {
 	Argument string // a name, an address or an etcd member ID

@@ -23,7 +23,7 @@ func (d draft) addObjects() {
 	}
 }
 
-// ejectGoal returns the goal that ha-eject builds from its argument.
+// ejectGoal returns the goal that ha eject builds from its argument.
 func ejectGoal(s *health.Snapshot, argument string, o EjectOptions) Eject {
 	if argument == "w1" {
 		return Eject{Target{Argument: "w1", Name: "w1", Worker: true, HostID: "w1", Listed: true, Node: "w1"}, o}
@@ -52,7 +52,7 @@ func (c ejectCase) goalCase() goalCase {
 	}}
 }
 
-// interrupted returns a change that runs a part of ha-eject cp3.
+// interrupted returns a change that runs a part of ha eject cp3.
 func interrupted(o EjectOptions, after string) func(draft) {
 	return func(d draft) { d.runUntil(ejectGoal(d.Snapshot, "cp3", o), after) }
 }

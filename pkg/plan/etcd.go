@@ -46,7 +46,7 @@ func (g NoMember) next(s *health.Snapshot) Stage {
 	_, runs := s.Etcd.Views[member.ID]
 	if runs {
 		stage.warn(fmt.Sprintf("%s is running, and this only removes it from etcd. To remove the whole controller, run "+
-			"instead:\n  %s", member, shell.Join(s.Selection.Command("ha-eject", member.Argument()))))
+			"instead:\n  %s", member, shell.Join(s.Selection.Command("eject", member.Argument()))))
 	}
 	through, found := leaderOrSuccessor(s.Etcd, member.ID)
 	if !found && len(stage.Problems) == 0 {

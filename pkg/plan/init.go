@@ -9,23 +9,27 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// Init is the goal of ha-init: the hosts and the load balancer in the cluster file form a cluster. Running hosts keep
+// Init is the goal of ha init: the hosts and the load balancer in the cluster file form a cluster. Running hosts keep
 // their settings.
 type Init struct{}
 
 func (Init) next(s *health.Snapshot) Stage {
-	stage := refuse(obstacles(s, "ha-init")...)
+	stage := refuse(obstacles(s, "init")...)
 	if len(stage.Problems) == 0 {
 		stage = setUp(s, nil)
 		stage.require(KubeconfigIsOurs)
 		stage.requireIf(len(stage.Problems) == 0, SettingsMatch)
 	}
 	mayFail := len(stage.Problems) > 0 || !stage.Last // an earlier stage may wait in vain for a quorum
-	if mayFail && slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) &&
-		slices.ContainsFunc(reachable(s), hasData) && health.NeedsRepair(s) {
+	if mayFail && lacksBalancers(s) && health.NeedsRepair(s) {
 		return setUpBalancers(s)
 	}
 	return stage
+}
+
+// lacksBalancers reports whether an existing control plane has an HAProxy host that isn't set up yet.
+func lacksBalancers(s *health.Snapshot) bool {
+	return slices.ContainsFunc(s.Endpoint.Balancers, isUnconfigured) && slices.ContainsFunc(reachable(s), hasData)
 }
 
 func isUnconfigured(b health.LoadBalancer) bool { return b.Setup != nil && b.Setup.Block == nil }
@@ -98,7 +102,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		PrepareHosts{On: fresh},
 		CopyFiles{On: on(filter(controllers, lacksFiles))},
 		RunHooks{On: fresh, When: "before"},
-		InstallPackages(fresh),
+		InstallPackages{Hosts: fresh.Hosts},
 		BalancerFirewall,
 		SyncerHelper,
 	)
@@ -137,7 +141,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	return stage
 }
 
-// obstacles returns the findings that keep a command from running, in the words of ha-status.
+// obstacles returns the findings that keep a command from running, in the words of ha status.
 func obstacles(s *health.Snapshot, command string) []error {
 	return append(health.Obstacles(s, command), health.InMaintenance(s)...).Errors()
 }
@@ -223,7 +227,7 @@ func (stage *Stage) checkRestarts(s *health.Snapshot, converted, withNewPeers []
 		return
 	}
 	for i, f := range findings {
-		if converts && len(f.Otherwise) > 0 { // ha-update would ask for ha-init first
+		if converts && len(f.Otherwise) > 0 { // ha apply would ask for ha init first
 			findings[i].Fix, findings[i].Otherwise = f.Otherwise, nil
 		}
 	}
@@ -240,6 +244,8 @@ func (stage *Stage) chooseWorkers(s *health.Snapshot, clusterExists bool) []work
 		unknown := s.Objects.Unknown != nil // the stage starts the API first, and then finds out
 		switch {
 		case h.In(stage.Scope.Ignored):
+		case w.Leaving && (w.SSH != nil || needsStart(w) || !node.Ready):
+			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
 		case s.WorkerOutOfService(w):
 			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
 			stage.warn(w.ID + " is out of service: continuing without this worker")
@@ -263,15 +269,15 @@ func (stage *Stage) chooseWorkers(s *health.Snapshot, clusterExists bool) []work
 }
 
 // postponeNewWorkers leaves out the new workers if they'd be newer than a controller, which k0s doesn't support. The
-// stage still does everything else, because ha-update may need that.
+// stage still does everything else, because ha apply may need that.
 func (stage *Stage) postponeNewWorkers(s *health.Snapshot, seed controller, members []controller) {
 	older := filter(members, func(c controller) bool { return c.Running && k0s.Older(c.RunningVersion, seed.RunningVersion) })
 	if len(older) == 0 {
 		return
 	}
-	for _, w := range filter(s.Workers, func(w worker) bool { return w.SSH == nil && isNewWorker(w) }) {
+	for _, w := range filter(newWorkers(s), func(w worker) bool { return !HostOf(w.Host).In(stage.Scope.Ignored) }) {
 		stage.leaveOut(w, fmt.Errorf("%s: it would get k0s %s, but %s still runs %s: finish the upgrade with `%s`", w.ID,
-			seed.RunningVersion, older[0].Name, older[0].RunningVersion, s.Selection.Suggest("kubectl ha-update")))
+			seed.RunningVersion, older[0].Name, older[0].RunningVersion, s.Selection.Suggest("kubectl ha apply")))
 	}
 }
 

@@ -53,7 +53,7 @@ func initCases() goalCases {
 		"a member's host has the data of an abandoned recovery": {3, 0, func(d draft) {
 			d.stop(3)
 			d.cp(3).Stored.Status.ID = 0xd3
-		}, []string{"refuse", "ha-eject", "!start-first"}},
+		}, []string{"refuse", "eject", "!start-first"}},
 
 		"no quorum":                 {3, 0, func(d draft) { d.splitNetwork() }, []string{"refuse"}},
 		"an unreachable controller": {0, 2, func(d draft) { d.powerOff(2) }, []string{"refuse: cp2: no route"}},
@@ -78,9 +78,9 @@ func initCases() goalCases {
 		"a conversion of a stopped controller": {1, 0, func(d draft) { d.stop(1); d.cp(1).Bypasses = true },
 			[]string{"start-first(cp1)", "add-external-address(cp1)", "!affects"}},
 		"different manifests": {2, 0, draft.divergeManifests, []string{"warn: "}},
-		// ha-update refuses until the conversion is done, so it can't be the fix.
+		// ha apply refuses until the conversion is done, so it can't be the fix.
 		"a conversion with different manifests": {2, 0, func(d draft) { d.divergeManifests(); d.cp(2).Bypasses = true },
-			[]string{"refuse", "!ha-update"}},
+			[]string{"refuse", "!ha apply"}},
 
 		"unicast in a new cluster": {0, 3, func(d draft) { d.Endpoint.Unicast = true }, []string{"!update-peers"}},
 		"an old k0s.yaml with other peers": {0, 2, func(d draft) { d.Endpoint.Unicast, d.cp(1).StalePeers = true, true },

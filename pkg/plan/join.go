@@ -10,14 +10,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// Join is the goal of ha-join: a running cluster has these hosts, too.
+// Join is the goal of ha join: a running cluster has these hosts, too.
 type Join struct {
 	// Hosts has the IDs of the controllers and workers to add. If it's empty, all in the cluster file join.
 	Hosts []string
 }
 
 func (g Join) next(s *health.Snapshot) Stage {
-	if problems := obstacles(s, "ha-join"); len(problems) > 0 {
+	if problems := obstacles(s, "join"); len(problems) > 0 {
 		return refuse(problems...)
 	}
 	return grow(s, func(c controller) bool { return len(g.Hosts) == 0 || slices.Contains(g.Hosts, c.ID) })
@@ -191,13 +191,13 @@ func checkVoters(s *health.Snapshot, voters, newcomers []controller, members []e
 	return append(health.NotServing(s, joined...), split(etcd.CanGrow(s.Etcd.SeenBy(ids...), exempt))...)
 }
 
-// checkSettings returns an error for each voter that shows that an upgrade or ha-init is incomplete.
+// checkSettings returns an error for each voter that shows that an upgrade or ha init is incomplete.
 func checkSettings(s *health.Snapshot, seed controller, voters []controller) []error {
 	var problems []error
 	for _, c := range voters {
 		if !k0s.SameVersion(c.Version, seed.Version) {
 			problems = append(problems, fmt.Errorf("%s: it runs k0s %s, but %s runs %s: finish the upgrade with `%s`",
-				c.ID, c.Version, seed.ID, seed.Version, s.Selection.Suggest("kubectl ha-update")))
+				c.ID, c.Version, seed.ID, seed.Version, s.Selection.Suggest("kubectl ha apply")))
 		}
 		if err := checkExternalAddress(s, c); err != nil {
 			problems = append(problems, err)
@@ -212,5 +212,5 @@ func checkExternalAddress(s *health.Snapshot, c controller) error {
 		return nil
 	}
 	return fmt.Errorf("%s: its externalAddress isn't the address of the load balancer: run `%s` first", c.ID,
-		s.Selection.Suggest("kubectl ha-init"))
+		s.Selection.Suggest("kubectl ha apply"))
 }

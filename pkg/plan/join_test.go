@@ -20,7 +20,7 @@ func joinCases() goalCases {
 			string(NodeNamesAreFree), "install-k0s(cp2 cp3 w2)", "join(cp2 cp3)", "add-to-load-balancer", "join-workers(w2)",
 			"clear-tokens", "await-workers", "verify", "!affects",
 		}},
-		"no cluster":        {0, 3, nil, []string{"refuse", "kubectl ha-init"}},
+		"no cluster":        {0, 3, nil, []string{"refuse", "kubectl ha init"}},
 		"k0s is stopped":    {1, 2, func(d draft) { d.stop(1) }, []string{"refuse", "systemctl start k0scontroller"}},
 		"k0s is starting":   {1, 2, func(d draft) { d.cp(1).Running = false }, []string{"refuse: cp1: `k0s status`"}},
 		"only new hosts":    {1, 2, func(d draft) { d.powerOff(1) }, []string{"refuse", "cp1: no route"}},
@@ -42,7 +42,7 @@ func joinCases() goalCases {
 		"another version":                 {2, 1, func(d draft) { d.cp(2).Version = "v1.35.0+k0s.0" }, []string{"refuse: cp2: it runs k0s v1.35.0"}},
 		"a new host gets another version": {2, 1, func(d draft) { d.cp(3).Version = "v1.30.0+k0s.0" }, []string{"join(cp3)"}},
 		"data of a removed member": {1, 1, func(d draft) { d.cp(2).CA, d.cp(2).EtcdData = draftCA, true },
-			[]string{"refuse", "ha-eject"}},
+			[]string{"refuse", "eject"}},
 
 		"HAProxy only forwards to a host that was reset": {1, 1, func(d draft) { d.forwardOnlyTo(2) },
 			[]string{"configure-load-balancer", "join(cp2)"}},
@@ -57,9 +57,9 @@ func joinCases() goalCases {
 			}, 1, 2)
 			d.crash(2)
 			d.renumber(2)
-		}, []string{"refuse", "ha-eject cp2"}},
+		}, []string{"refuse", "ha eject cp2"}},
 		"a recovery has isolated a controller": {3, 0, func(d draft) { d.halt(3, 3); d.cp(3).Unfinished.Checkpoint.Isolated = true },
-			[]string{"refuse", "ha-recover"}},
+			[]string{"refuse", "recover"}},
 
 		"its previous member was out of service": {1, 1, func(d draft) {
 			d.Objects.EtcdMembers = []kube.EtcdMember{{Name: "cp2", DrainedBy: health.MaintenanceMark}}
@@ -87,7 +87,7 @@ func joinCases() goalCases {
 			c := d.cp(2)
 			c.CA, c.EtcdData, c.Token = draftCA, true, true
 			c.Stored = &etcd.View{Status: etcd.Status{ID: draftMember(2).ID}, Members: []etcd.Member{draftMember(2), draftMember(9)}}
-		}, []string{"refuse", "ha-eject"}},
+		}, []string{"refuse", "eject"}},
 	}
 }
 

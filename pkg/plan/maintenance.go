@@ -7,7 +7,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
-// StartMaintenance is the goal of ha-update --start-maintenance: a host is out of service, and its k0s is stopped.
+// StartMaintenance is the goal of ha maintenance start: a host is out of service, and its k0s is stopped.
 type StartMaintenance struct {
 	Host      string // a name or address
 	SkipDrain bool
@@ -31,7 +31,7 @@ func (g StartMaintenance) next(s *health.Snapshot) Stage {
 	return stage
 }
 
-// EndMaintenance is the goal of ha-update --end-maintenance: a host is in service. That also ends an unfinished reboot
+// EndMaintenance is the goal of ha maintenance end: a host is in service. That also ends an unfinished reboot
 // of the host.
 type EndMaintenance struct {
 	Host string // a name or address
@@ -63,7 +63,7 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 	if reason := whyBroken(s, server); reason != "" {
 		stage.add(Unmark{Servers{server}})
 		stage.Incomplete = []error{fmt.Errorf("%s is no longer in maintenance, but it can't start, because %s: to see "+
-			"how to repair it, run `%s`", server.Name, reason, s.Selection.Suggest("kubectl ha-status"))}
+			"how to repair it, run `%s`", server.Name, reason, s.Selection.Suggest("kubectl ha status"))}
 		return stage
 	}
 	stage.add(PutBack{server})

@@ -18,6 +18,11 @@ type Goal interface {
 	next(s *health.Snapshot) Stage
 }
 
+// resumable is a goal that also depends on what the command has done so far.
+type resumable interface {
+	after(done Plan) Goal
+}
+
 // Plan is the stages that lead to a goal. Only the first one is planned from an observed state. The others are a
 // prediction, and are planned again before they run.
 type Plan []Stage
@@ -34,6 +39,8 @@ type Stage struct {
 	Diffs    []Diff // that the user sees together with the plan of an update
 	// Incomplete are the parts of the goal that the stage leaves out. The command fails with them at its end.
 	Incomplete []error
+	// NeedsRest is set if the stage must not run unless the later ones can. See Plan.Ahead.
+	NeedsRest bool
 	// Last is set if the goal is reached after this stage.
 	Last bool
 }
@@ -54,19 +61,25 @@ type Scope struct {
 	WithoutAPI bool
 }
 
-// maxStages limits a prediction. No goal needs that many stages.
+// maxStages limits a prediction. No goal needs that many stages, besides one for each host.
 const maxStages = 20
 
 // Make returns the plan that leads from the state to the goal. It doesn't change the state. If the goal is already
 // reached, the plan is either empty, or has one stage with only checks. If the first stage has problems, the plan ends
-// there.
-func Make(state *health.Snapshot, goal Goal) Plan {
+// there. done has the stages that the command has already run.
+func Make(state *health.Snapshot, goal Goal, done ...Stage) Plan {
 	if problems := state.Identity().CheckOneCluster(); len(problems) > 0 {
 		return Plan{refuse(problems...)}
 	}
 	var p Plan
-	for len(p) < maxStages {
+	for range maxStages + len(state.Controllers) + len(state.Workers) {
+		if g, resumes := goal.(resumable); resumes {
+			goal = g.after(slices.Concat(done, p))
+		}
 		stage := goal.next(state)
+		if len(stage.Problems) > 0 && len(p) > 0 && p[0].NeedsRest {
+			return append(p, stage)
+		}
 		if len(stage.Actions) == 0 && (len(p) > 0 || len(stage.Problems)+len(stage.Checks) == 0) {
 			break
 		}
@@ -80,6 +93,44 @@ func Make(state *health.Snapshot, goal Goal) Plan {
 	return p
 }
 
+// Ahead returns the problems of the later stages, and those of their checks that can run before the first one. It's
+// empty unless the first stage needs the rest. The results have the scope of the first stage, and the hosts that join
+// later.
+func (p Plan) Ahead() []Stage {
+	if len(p) == 0 || !p[0].NeedsRest {
+		return nil
+	}
+	var ahead []Stage
+	for _, stage := range p[1:] {
+		early := []Check{
+			ControllerCanBeReset, WorkerCanBeReset, TargetIsDown, NodeCanBeDrained, SnapshotCanBeSaved, SettingsAreValid,
+			SecretsStayUsable, UpgradeHasSource, WorkersCanDrain,
+		}
+		joining := Plan{stage}.Joining()
+		if stage.setsUp() && len(joining) > 0 {
+			early = append(early, HostsCanFormCluster, RoutesAreOpen, WorkersUseOurServers)
+		}
+		stage.Checks = filter(stage.Checks, func(c Check) bool { return slices.Contains(early, c) })
+		stage.Warnings, stage.Scope = nil, p[0].Scope
+		stage.Scope.Ignored = filter(stage.Scope.Ignored, func(h Host) bool { return !h.In(joining) })
+		if len(stage.Problems)+len(stage.Checks) > 0 {
+			ahead = append(ahead, stage)
+		}
+	}
+	return ahead
+}
+
+// Joining returns the new hosts that the plan sets up.
+func (p Plan) Joining() []Host {
+	var hosts []Host
+	for _, action := range p.Actions() {
+		if a, prepares := action.(PrepareHosts); prepares {
+			hosts = append(hosts, filter(a.Hosts, func(h Host) bool { return !h.In(hosts) })...)
+		}
+	}
+	return hosts
+}
+
 // refuse returns a stage that only has problems.
 func refuse(problems ...error) Stage { return Stage{Problems: problems} }
 
@@ -89,6 +140,7 @@ func After(state *health.Snapshot, actions ...Action) *health.Snapshot {
 	for _, a := range actions {
 		a.effect(predicted)
 	}
+	predicted.DropRemoved()
 	return predicted.Snapshot
 }
 
@@ -111,12 +163,16 @@ func Find[A Action](p Plan) (action A, found bool) {
 	return action, found
 }
 
-// Consequences returns what the user has to know before the plan runs.
+// Consequences returns what the user has to know before the plan runs. Those with the same text are combined.
 func (p Plan) Consequences() []Consequence {
 	var all []Consequence
 	for _, a := range p.Actions() {
 		for _, c := range a.Describe().Consequences {
-			if len(c.Subjects) > 0 {
+			switch i := slices.IndexFunc(all, func(known Consequence) bool { return known.Format == c.Format }); {
+			case i >= 0:
+				added := filter(c.Subjects, func(h Host) bool { return !h.In(all[i].Subjects) })
+				all[i].Subjects = slices.Concat(all[i].Subjects, added)
+			case len(c.Subjects) > 0:
 				all = append(all, c)
 			}
 		}

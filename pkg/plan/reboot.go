@@ -11,7 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Reboot is the goal of ha-update --reboot: hosts have booted again, and are back in service.
+// Reboot is the goal of ha reboot: hosts have booted again, and are back in service.
 type Reboot struct {
 	Hosts       []string // names or addresses; empty for all
 	IfNeeded    bool     // only hosts reboot that have updates which need a reboot
@@ -83,8 +83,8 @@ func (g Reboot) choose(s *health.Snapshot, stage *Stage, all Servers, progress k
 		}
 		stage.refuse(err, server.Problem)
 		if named = append(named, server.Host); server.Mark == health.MaintenanceMark {
-			stage.refuse(fmt.Errorf("%s is out of service: reboot it yourself, or first run `%s --end-maintenance %[1]s`",
-				server.Name, s.Selection.Suggest("kubectl ha-update")))
+			stage.refuse(fmt.Errorf("%s is out of service: reboot it yourself, or first run `%s`",
+				server.Name, s.Selection.Suggest("kubectl ha maintenance end "+server.Name)))
 		}
 	}
 	return filter(all, func(server Server) bool {

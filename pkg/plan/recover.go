@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// Recover is the goal of ha-recover: etcd has a quorum again, with the most recent data of all reachable controllers.
+// Recover is the goal of ha recover: etcd has a quorum again, with the most recent data of all reachable controllers.
 type Recover struct {
 	Began time.Time // when the command began
 }
@@ -47,7 +47,7 @@ func (g Recover) takeOver(s *health.Snapshot, d situation) Stage {
 	}
 	if c := r.survivor.Unfinished.Checkpoint; c.NeedsBackup() && c.Backup != nil { // a recovery would skip its steps
 		return refuse(fmt.Errorf("a restore hasn't finished on %s: to finish it with the same backup, run `%s`",
-			r.survivor.Name, s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP")))
+			r.survivor.Name, s.Selection.Suggest("kubectl ha recover --from-backup BACKUP")))
 	}
 	survivor, stale := one(r.survivor.Controller), r.stale()
 	stage := Stage{Scope: Scope{

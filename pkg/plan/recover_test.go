@@ -179,7 +179,7 @@ func recoverCases() goalCases {
 			d.halt(1, 1)
 			d.cp(1).Unfinished.Checkpoint.Isolated = true
 			d.form(2)
-		}, []string{"incomplete: ", "ha-eject cp1", "delete-checkpoints(cp2)", "!reset"}},
+		}, []string{"incomplete: ", "ha eject cp1", "delete-checkpoints(cp2)", "!reset"}},
 		"one survivor": {3, 0, func(d draft) { d.powerOff(2, 3) }, []string{
 			"ignored(cp2 cp3)", string(SurvivorCanTakeOver), string(RolesMatch), "stop-all(cp1)", "route-to-survivor",
 			"copy-data(cp1)", "isolate-member(cp1)", "affects(cp2 cp3)", "start-first(cp1)", "await-api", "delete-objects",
@@ -213,7 +213,7 @@ func recoverCases() goalCases {
 			[]string{"nothing"}},
 		"the quorum has returned": {3, 0, func(d draft) { d.halt(1, 1) }, []string{"nothing"}},
 		"it has returned too late": {3, 0, func(d draft) { d.halt(1, 1); d.cp(1).Unfinished.Checkpoint.Isolated = true },
-			[]string{"refuse", "ha-eject", "cp1"}},
+			[]string{"refuse", "eject", "cp1"}},
 		"two control planes": {3, 0, func(d draft) { d.form(1) }, []string{"refuse", "a quorum of their own on cp2"}},
 		"the connection to a reset host is lost": {5, 0, func(d draft) {
 			twoOfFive(d)

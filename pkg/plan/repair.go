@@ -19,15 +19,13 @@ const (
 	RepairIsValid  Check = "the failed controllers can get the settings in the cluster file"
 )
 
-// repair returns the first repair that the control plane needs.
-func (g Update) repair(s *health.Snapshot) (stage Stage, needed bool) {
+// firstRepair returns the first of the repairs that the control plane needs.
+func firstRepair(s *health.Snapshot, repairs ...func(*health.Snapshot, *Stage)) (stage Stage, needed bool) {
 	controllers := reachable(s)
 	if len(controllers) == 0 || slices.ContainsFunc(controllers, controller.Isolated) { // the update refuses
 		return stage, false
 	}
-	for _, consider := range []func(*health.Snapshot, *Stage){
-		g.renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI,
-	} {
+	for _, consider := range repairs {
 		stage = Stage{Scope: Scope{Seed: HostOf(chooseSeed(s, inServiceFirst(s)).Host), WithoutAPI: true}}
 		if consider(s, &stage); len(stage.Actions)+len(stage.Problems) > 0 {
 			stage.warnOfWorkloads(s)
@@ -38,11 +36,8 @@ func (g Update) repair(s *health.Snapshot) (stage Stage, needed bool) {
 }
 
 // renewCertificates restarts the controllers whose certificates have expired, and those on which an interrupted renewal
-// has moved the certificates aside. It needs --restart.
-func (g Update) renewCertificates(s *health.Snapshot, stage *Stage) {
-	if !g.Restart {
-		return
-	}
+// has moved the certificates aside.
+func renewCertificates(s *health.Snapshot, stage *Stage) {
 	expired, stopped := withFinding(s, health.CertificateExpired), withFinding(s, health.K0sStopped)
 	isPeer := func(c k0s.Certificate) bool { return c.File == "etcd/peer.crt" }
 	due := filter(reachable(s), func(c controller) bool {
@@ -79,13 +74,13 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 		return
 	}
 	if !s.Etcd.HasQuorum() || slices.ContainsFunc(s.Controllers, withFinding(s, health.AddressWrong)) {
-		if stage.refuse(obstacles(s, "ha-update")...); len(stage.Problems) > 0 { // in the words of ha-status
+		if stage.refuse(obstacles(s, "apply")...); len(stage.Problems) > 0 { // in the words of ha status
 			return
 		}
 	}
 	if !s.Etcd.HasQuorum() {
 		stage.refuse(fmt.Errorf("can't move %s, because etcd has no quorum: run `%s`", moves,
-			s.Selection.Suggest("kubectl ha-recover")))
+			s.Selection.Suggest("kubectl ha recover")))
 		return
 	}
 	hasMoved := func(c controller) bool { return HostOf(c.Host).In(on(moved).Hosts) }
@@ -185,19 +180,19 @@ func checkQuota(s etcd.State, quota int64) error {
 }
 
 // restartFailed gives failed controllers the settings in the cluster file, and restarts k0s there. The update itself
-// couldn't, because it only restarts a controller while all others work. Without --restart, this leaves out the
-// controllers that already have these settings.
-func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
-	if slices.ContainsFunc(s.Controllers, func(c controller) bool { return c.Unfinished.Command() != "" }) {
-		return // the unfinished command, or the file's settings that it used, may have caused the failures
+// couldn't, because it only restarts a controller while all others work. Controllers that already have these settings
+// are left to the goal Restart.
+func (g Apply) restartFailed(s *health.Snapshot, stage *Stage) {
+	if slices.ContainsFunc(s.Controllers, isUnfinished) {
+		return
 	}
 	failed := withFinding(s, health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing)
 	due := byUrgency(s, filter(reachable(s), func(c controller) bool {
-		helps := c.Drift.Repairable || !c.Installed() || g.Restart
+		helps := c.Drift.Repairable || !c.Installed()
 		return failed(c) && helps && c.Drift.Unknown == nil && !hasRestarted(c, g.Began)
 	}))
 	a := RestartFailed{
-		Restart: restartOf(s, due), Down: on(filter(due, withFinding(s, health.APIServerDown, health.EtcdDown))).Hosts,
+		Restarting: restartOf(s, due), Down: on(filter(due, withFinding(s, health.APIServerDown, health.EtcdDown))).Hosts,
 	}
 	for _, c := range filter(due, func(c controller) bool { return c.Drift.InstallsCharts && !c.Drift.RepairDynamic }) {
 		a.Losses = a.with(k0s.Losses(installedReleases(s), c.Drift.Charts))
@@ -206,19 +201,23 @@ func (g Update) restartFailed(s *health.Snapshot, stage *Stage) {
 	stage.add(a, AwaitRepaired{On: a.On})
 }
 
+// isUnfinished reports whether a command hasn't finished on the controller. That command, or the settings that it used,
+// may have caused any failure.
+func isUnfinished(c controller) bool { return c.Unfinished.Command() != "" }
+
 // reviveAPI rolls back an interrupted update that has left the API down. That happens if the control plane can't
 // tolerate a failure. The update then repeats its work.
-func (g Update) reviveAPI(s *health.Snapshot, stage *Stage) {
+func (g Apply) reviveAPI(s *health.Snapshot, stage *Stage) {
 	interrupted := filter(reachable(s), func(c controller) bool {
-		return c.Unfinished.Command() == "ha-update" && !hasRestarted(c, g.Began)
+		return c.Unfinished.Command() == "apply" && !hasRestarted(c, g.Began)
 	})
 	if len(interrupted) > 0 && !chooseSeed(s, reachable(s)).Serving() {
-		stage.refuse(obstacles(s, "ha-update")...)
+		stage.refuse(obstacles(s, "apply")...)
 		stage.add(ReviveAPI{restartOf(s, interrupted)})
 	}
 }
 
-// withFinding returns a function that reports whether ha-status finds one of these problems on a controller.
+// withFinding returns a function that reports whether ha status finds one of these problems on a controller.
 func withFinding(s *health.Snapshot, ids ...health.ID) func(controller) bool {
 	controllers := *s // a worker could have a controller's name
 	controllers.Workers, controllers.Endpoint = nil, nil

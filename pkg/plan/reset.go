@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
-// Reset is the goal of ha-reset: nothing of the cluster is left on the hosts and load balancers in the cluster file.
+// Reset is the goal of ha reset: nothing of the cluster is left on the hosts and load balancers in the cluster file.
 type Reset struct {
 	Began      time.Time // when the command began
 	SkipBackup bool
@@ -92,7 +92,7 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		earlier = g.Backups.Earlier
 		// An older backup doesn't count: since then, the cluster may have been used again, or restored from it.
 		recent = g.Began.Sub(earlier.Taken).Abs() < resumeWithin
-		repair = s.Selection.Suggest("kubectl ha-status")
+		repair = s.Selection.Suggest("kubectl ha status")
 	)
 	source, err := BackupSource(s)
 	// The survivor of a recovery is stopped, and the previous members have their quorum back.
@@ -107,7 +107,7 @@ func (g Reset) chooseBackup(s *health.Snapshot, controllers []controller) (TakeL
 		a.Path, a.Skipped = earlier.Path, "an earlier run has taken it"
 	case len(health.UnfinishedRestore(s)) > 0:
 		return a, fmt.Errorf("can't take a backup, because a restore hasn't finished: to finish it, run `%s`. If its "+
-			"backup is all you need, rerun with --skip-backup", s.Selection.Suggest("kubectl ha-recover --from-backup BACKUP"))
+			"backup is all you need, rerun with --skip-backup", s.Selection.Suggest("kubectl ha recover --from-backup BACKUP"))
 	case len(diverged) > 0:
 		return a, fmt.Errorf("can't take a complete backup, because %s has etcd data that the other members lack: see "+
 			"`%s`. To delete all data for good, rerun with --skip-backup", diverged[0].Name, repair)

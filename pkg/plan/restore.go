@@ -12,7 +12,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Restore is the goal of ha-recover --from-backup: the cluster in the file serves the data of a backup.
+// Restore is the goal of ha recover --from-backup: the cluster in the file serves the data of a backup.
 type Restore struct {
 	Backup     Backup
 	Began      time.Time // when the command began
@@ -153,10 +153,10 @@ func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
 		case isStopped(w) || wasOut:
 			left.Scope.Ignored = append(left.Scope.Ignored, HostOf(w.Host))
 			left.warn(fmt.Sprintf("%s is out of service, but the backup has no Node to mark: `%s` would start k0s there",
-				w.ID, s.Selection.Suggest("kubectl ha-init")))
+				w.ID, s.Selection.Suggest("kubectl ha apply")))
 		case w.SSH != nil:
 			left.leaveOut(w, fmt.Errorf("%w: fix that, restart k0s there, and run `%s`", w.SSH.Err(),
-				s.Selection.Suggest("kubectl ha-update")))
+				s.Selection.Suggest("kubectl ha apply")))
 		}
 	}
 	stage := setUp(s, left.Scope.Ignored)

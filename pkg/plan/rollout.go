@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -49,7 +51,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 		return stage, voters
 	}
 	stage.refuse(health.Misplaced(s, reachable(s), stage.Scope.Members)...)
-	join := s.Selection.Suggest("kubectl ha-join")
+	join := s.Selection.Suggest("kubectl ha join")
 	if len(stage.Problems) == 0 { // unreachable and misplaced controllers would look like members that aren't in the file
 		for _, m := range otherVoters(voters, stage.Scope.Members) {
 			stage.refuse(fmt.Errorf("controller %s isn't in the cluster file, but all controllers need the same "+
@@ -61,7 +63,7 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 		case c.Isolated():
 			stage.refuse(isolatedError(s, c))
 		case !isVoter(c, stage.Scope.Members):
-			stage.warn(c.Name + " isn't a member, and stays unchanged: to add it, run `" + join + "`")
+			stage.warn(c.Name + " isn't a member yet, and stays unchanged")
 		default:
 			stage.refuse(checkExternalAddress(s, c))
 		}
@@ -90,12 +92,47 @@ func controllerOutage(s *health.Snapshot) string {
 func PeersRefusal(name string, members []etcd.Member, isAbsent func(etcd.Member) bool) error {
 	absent := filter(members, func(m etcd.Member) bool { return !m.Learner && isAbsent(m) })[0].Argument()
 	return fmt.Errorf("refused to restart k0s on %s for its new unicast peers, because etcd could lose its quorum: "+
-		"bring %s back. If it's lost for good, remove it with `kubectl ha-eject %[2]s -f FILE`", name, absent)
+		"bring %s back. If it's lost for good, remove it with `kubectl ha eject %[2]s -f FILE`", name, absent)
+}
+
+// ClientEffect says what clients notice of a plan for this state. It's empty if no controller stops.
+func (p Plan) ClientEffect(s *health.Snapshot) string {
+	effect := ""
+	for _, stage := range p {
+		for _, a := range stage.Actions {
+			d, outage := a.Describe(), controllerOutage(s)
+			if _, leaves := a.(StopTarget); leaves { // the quorum doesn't depend on it by then
+				outage = s.Endpoint.RestartEffect
+			}
+			_, isRemoval := a.(RemovalAction)
+			stops := d.Risk() == Restarts || !isRemoval && d.Risk() > Restarts
+			switch {
+			case !stops || !slices.ContainsFunc(on(s.Controllers).Hosts, func(h Host) bool { return h.In(d.Hosts) }):
+			case outage != "":
+				return outage
+			default:
+				effect = "Clients keep working. Their watches and exec sessions on a controller end when it stops."
+			}
+			s = After(s, a)
+		}
+	}
+	return effect
 }
 
 // LeftOut returns the error with which a command ends if it has continued without a host.
-func LeftOut(reason error) error {
-	// The reason isn't wrapped, because it must not decide the exit code.
-	return fmt.Errorf("the command continued without a host: %s\nFix that, and run the same command again",
-		reason.Error())
+func LeftOut(reason error) error { return leftOutError(reason.Error()) }
+
+// leftOutError doesn't wrap its reason, because that must not decide the exit code.
+type leftOutError string
+
+func (e leftOutError) Error() string {
+	return "the command continued without a host: " + string(e) + "\nFix that, and run the same command again"
+}
+
+// ReasonOf returns the text of an error in Stage.Incomplete for a plan that hasn't run yet.
+func ReasonOf(err error) string {
+	if reason, found := errors.AsType[leftOutError](err); found {
+		return string(reason)
+	}
+	return err.Error()
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// Schedule is the goal of ha-backup schedule: every controller takes backups regularly, and has shown that it can.
+// Schedule is the goal of ha backup schedule: every controller takes backups regularly, and has shown that it can.
 type Schedule struct{ Wanted k0s.BackupSchedule }
 
 func (g Schedule) next(s *health.Snapshot) Stage {
@@ -15,7 +15,7 @@ func (g Schedule) next(s *health.Snapshot) Stage {
 	for _, c := range controllers {
 		switch {
 		case c.InitSystem != "systemd":
-			stage.refuse(fmt.Errorf("%s: scheduled backups need systemd: schedule `kubectl ha-backup` on another machine "+
+			stage.refuse(fmt.Errorf("%s: scheduled backups need systemd: schedule `kubectl ha backup` on another machine "+
 				"instead", c.ID))
 		case !c.Running:
 			stage.refuse(fmt.Errorf("%s: k0s isn't running: start it with `k0s start`", c.ID))
@@ -28,7 +28,7 @@ func (g Schedule) next(s *health.Snapshot) Stage {
 	return stage
 }
 
-// Unschedule is the goal of ha-backup unschedule: no controller takes backups. The existing ones stay.
+// Unschedule is the goal of ha backup unschedule: no controller takes backups. The existing ones stay.
 type Unschedule struct{}
 
 func (Unschedule) next(s *health.Snapshot) Stage {

@@ -44,6 +44,6 @@ func BackupSource(s *health.Snapshot) (Host, error) {
 		}
 	}
 	return Host{}, fmt.Errorf("k0s hasn't started on any controller with the most recent data: see `%s`, or save "+
-		"only etcd's data with `%s`", s.Selection.Suggest("kubectl ha-status"),
-		s.Selection.Suggest("kubectl etcd-members snapshot etcd.db"))
+		"only etcd's data with `%s`", s.Selection.Suggest("kubectl ha status"),
+		s.Selection.Suggest("kubectl ha etcd-members snapshot etcd.db"))
 }

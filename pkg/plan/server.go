@@ -107,7 +107,7 @@ func workerServer(s *health.Snapshot, w worker, skipDrain bool) Server {
 	server := newServer(w.Host, WorkerRole)
 	n, found := s.NodeOf(w.Host)
 	if !found {
-		server.addProblem(fmt.Errorf("it has no Node: to add it, run `%s`", s.Selection.Suggest("kubectl ha-init")))
+		server.addProblem(fmt.Errorf("it has no Node: to add it, run `%s`", s.Selection.Suggest("kubectl ha apply")))
 		return server
 	}
 	server.Worker, server.Repoint = server.Host, n.DrainedBy == health.MaintenanceMark && w.Bypasses
@@ -195,14 +195,19 @@ func (all Servers) risk() Risk {
 // TakeOutStage returns a stage without actions. It has the conditions under which any host can be taken out of service.
 // A reboot checks them again before each batch.
 func TakeOutStage(s *health.Snapshot) Stage {
-	obstacles := health.Obstacles(s, "ha-update").Errors()
-	stage, voters := rolloutStage(s, obstacles)
+	stage, _ := interruptingStage(s, health.Obstacles(s, "reboot").Errors())
+	return stage
+}
+
+// interruptingStage is like rolloutStage, for a command that keeps the hosts' settings. So it can't finish an update.
+func interruptingStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []controller) {
+	stage, voters = rolloutStage(s, obstacles)
 	for _, c := range voters {
 		if command := c.Unfinished.Command(); command != "" && len(obstacles) == 0 {
-			stage.refuse(fmt.Errorf("kubectl %s hasn't finished on %s: run it again first", command, c.Name))
+			stage.refuse(fmt.Errorf("kubectl ha %s hasn't finished on %s: run it again first", command, c.Name))
 		}
 	}
-	return stage
+	return stage, voters
 }
 
 // checkAlone returns an error for each controller or load balancer that's out of service, except for these servers.

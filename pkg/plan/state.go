@@ -88,7 +88,7 @@ func balancerProblems(s *health.Snapshot) []error {
 	return problems
 }
 
-// balancersOutOfService returns a problem for each load balancer that ha-update has taken out of service.
+// balancersOutOfService returns a problem for each load balancer that ha apply has taken out of service.
 func balancersOutOfService(s *health.Snapshot) []error { return balancersInMaintenance(s).Errors() }
 
 func balancersInMaintenance(s *health.Snapshot) health.Findings {
@@ -105,6 +105,10 @@ func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller,
 	for _, c := range filter(controllers, controller.Isolated) {
 		stage.refuse(isolatedError(s, c))
 	}
+	for _, c := range filter(controllers, func(c controller) bool { return c.Leaving && !c.HasJoined() }) {
+		stage.refuse(fmt.Errorf("%s: it has `reset: true`, and its removal hasn't finished: run `%s`", c.ID,
+			s.Selection.Suggest("kubectl ha eject "+c.Name+" --edit-file=false")))
+	}
 	stage.refuse(s.Identity().CheckWorkers(workers...)...)
 	stage.Checks = append(stage.Checks, WorkersUseOurServers)
 }
@@ -112,7 +116,7 @@ func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller,
 // isolatedError is for a controller on which k0s must not start, because it would be a control plane of its own.
 func isolatedError(s *health.Snapshot, c controller) error {
 	return fmt.Errorf("%s: an interrupted recovery has made it the only member of its etcd: run `%s`", c.ID,
-		s.Selection.Suggest("kubectl ha-recover"))
+		s.Selection.Suggest("kubectl ha recover"))
 }
 
 // checkControllers refuses if the seed, or a controller with data, has another cluster's address. A voter whose address

@@ -224,7 +224,7 @@ func (d situation) survivor(selection health.Selection) (int, error) {
 func abandonedError(c Candidate, selection health.Selection) error {
 	return fmt.Errorf("an interrupted recovery has made %s the only member of its etcd, but the other controllers "+
 		"have their quorum back. Don't start k0s there, or you have two control planes. To remove it, run: %s",
-		c.Name, selection.Suggest("kubectl ha-eject "+c.Name))
+		c.Name, selection.Suggest("kubectl ha eject "+c.Name))
 }
 
 // bestCandidate returns the index of the candidate with the most recent data. If there's a better way to get the quorum

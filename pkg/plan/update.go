@@ -7,15 +7,9 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// Update is the goal of ha-update: running hosts have the version and the settings in the cluster file.
-type Update struct {
-	Began     time.Time // when the command began
-	Restart   bool      // k0s has also restarted on all controllers since then, and the user's kubeconfigs are renewed
-	SkipDrain bool
-}
+// This file has the stage of Apply that gives running hosts the version and the settings in the cluster file.
 
 // Checks of an update.
 const (
@@ -26,16 +20,6 @@ const (
 	WorkersCanDrain   Check = "the pods of workers that get a new version can be evicted"
 )
 
-// next has one stage for each repair that the API needs, and then the update itself.
-func (g Update) next(s *health.Snapshot) Stage {
-	if stage, needed := g.repair(s); needed {
-		return stage
-	}
-	stage := g.update(s)
-	stage.Diffs = diffsOf(s)
-	return stage
-}
-
 // diffsOf returns how the hosts and the ClusterConfig object differ from the cluster file. While k0s is in a crash
 // loop, each observation can find other differences. So repair stages have no diffs, and the diff of a host with an
 // unfinished update is Unstable.
@@ -44,7 +28,7 @@ func diffsOf(s *health.Snapshot) []Diff {
 	add := func(h health.Host) {
 		diffs = append(diffs, Diff{HostOf(h), slices.Concat(h.Drift.Changes, h.Drift.NodeChanges), h.Unfinished.Update})
 	}
-	for _, c := range s.Controllers {
+	for _, c := range filter(s.Controllers, hasCA) {
 		add(c.Host)
 	}
 	for _, w := range s.Workers {
@@ -55,25 +39,20 @@ func diffsOf(s *health.Snapshot) []Diff {
 
 // update doesn't restart k0s anywhere until the new settings are checked. Workers come last, because a kubelet can't be
 // newer than the API servers. A stage with problems still has its actions, so that the user sees them before a repair.
-func (g Update) update(s *health.Snapshot) Stage {
-	stage, voters := rolloutStage(s, obstacles(s, "ha-update"))
+func (g Apply) update(s *health.Snapshot) Stage {
+	stage, voters := rolloutStage(s, obstacles(s, "apply"))
 	healthy := len(stage.Problems) == 0
 	var (
 		newConfig   = ChangesWorkerConfig(s)
 		allWorkers  = stage.chooseUpdatedWorkers(s)
 		workers     = filter(allWorkers, func(w worker) bool { return differs(w.Drift) || newConfig })
-		controllers = inUpdateOrder(s, filter(voters, func(c controller) bool {
-			return differs(c.Drift) || g.Restart && !hasRestarted(c, g.Began)
-		}))
-		where = func(condition func(health.Drift) bool) On {
+		controllers = inUpdateOrder(s, filter(voters, func(c controller) bool { return differs(c.Drift) }))
+		where       = func(condition func(health.Drift) bool) On {
 			return on(filter(voters, func(c controller) bool { return condition(c.Drift) }),
 				filter(allWorkers, func(w worker) bool { return condition(w.Drift) })...)
 		}
 		drained = filter(workers, func(w worker) bool { return upgrades(w.Drift) && w.Drift.Running && !g.SkipDrain })
-		admins  = filter(s.Admins, func(a kube.Admin) bool {
-			return g.Restart || a.Expires.Sub(s.Taken) < health.RenewBefore
-		})
-		restart = UpdateControllers{Restart: restartOf(s, controllers), Renew: g.Restart}
+		restart = UpdateControllers{Restarting: restartOf(s, controllers)}
 		object  = UpdateClusterConfig{Losses: lossesOf(s, voters, controllers)}
 	)
 	if !objectDiffers(s) {
@@ -92,13 +71,14 @@ func (g Update) update(s *health.Snapshot) Stage {
 	stage.addIf(newConfig, MarkWorkers{on(nil, workers...)})
 	stage.addIf(objectDiffers(s), object)
 	stage.add(restart)
-	stage.addIf(len(admins) > 0, RenewKubeconfigs{admins})
+	// The controllers' own kubelets have started before k0s's leader had the new settings for them.
+	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && newConfig })
+	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets))})
 	stage.add(UpdateWorkers{
 		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, NewConfig: newConfig,
 		BatchSize: batchSize(len(allWorkers)),
 	})
-	repaired := slices.ContainsFunc(voters, func(c controller) bool { return hasRestarted(c, g.Began) })
-	stage.addIf(len(stage.Actions) > 0 || repaired, ConfigMap, VerifyCluster{})
+	stage.addIf(len(stage.Actions) > 0, VerifyCluster{})
 
 	if healthy {
 		stage.refuse(checkDrift(s, voters, controllers, workers)...)
@@ -119,19 +99,18 @@ func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
 			}
 		}
 		switch {
+		case w.Leaving, w.SSH == nil && !w.Joined():
+			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
 		case s.WorkerOutOfService(w):
 			skip(&stage.Scope.Ignored, w.ID+" is out of service")
 		case w.SSH != nil:
 			skip(&stage.Scope.Ignored, w.SSH.Text)
-		case !w.Joined():
-			skip(&stage.Scope.Ignored, w.ID+": `kubectl ha-init` hasn't added it yet")
 		case w.Drift.Unknown != nil:
 			stage.refuse(w.Drift.Unknown.Err())
 		case !w.Starts() && !w.Unfinished.Update: // someone may be working on the host
 			skip(&stage.Scope.Tolerated, w.ID+": k0s isn't running")
 		case w.Drift.BadVersion != nil:
 			skip(&stage.Scope.Ignored, w.Drift.BadVersion.Text)
-			stage.Incomplete = append(stage.Incomplete, LeftOut(w.Drift.BadVersion.Err()))
 		default:
 			chosen = append(chosen, w)
 		}
@@ -204,8 +183,8 @@ func CheckSkew(s *health.Snapshot, to k0s.Version) error {
 	return fmt.Errorf("can't upgrade to %s yet: %s would be more than one minor version behind, which k0s doesn't "+
 		"support\nIf you no longer need such a host, remove it: `%s`\n"+
 		"Otherwise, power it on, and make sure that it's in the cluster file. Set k0s back to %s in that file, and run `%s`",
-		to, health.List(names), s.Selection.Suggest("kubectl ha-eject "+names[0]), from,
-		s.Selection.Suggest("kubectl ha-update"))
+		to, health.List(names), s.Selection.Suggest("kubectl ha eject "+names[0]), from,
+		s.Selection.Suggest("kubectl ha apply"))
 }
 
 // ChangesWorkerConfig reports whether a setting changes that workers get from the controllers. A worker only reads

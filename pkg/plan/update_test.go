@@ -127,7 +127,7 @@ func updateCases() goalCases {
 		"a controller is off":            withDrift(func(d draft) { d.powerOff(3) }, "refuse:", "cp3"),
 		"a controller is in maintenance": withDrift(func(d draft) { d.markAs("cp3", health.MaintenanceMark) }, "refuse: cp3"),
 		"autopilot":                      withDrift(func(d draft) { d.Objects.Upgrade = &health.Upgrade{} }, "refuse:"),
-		"no externalAddress":             withDrift(func(d draft) { d.cp(2).Bypasses = true }, "refuse: cp2", "ha-init"),
+		"no externalAddress":             withDrift(func(d draft) { d.cp(2).Bypasses = true }, "refuse: cp2", "init"),
 
 		"etcd is full": withDrift(func(d draft) { d.fillEtcd(128 << 20) },
 			"raise-quota(cp2 cp3 cp1)", "disarm-alarm", "stage 2", "verify", "!update-controllers"),
@@ -136,7 +136,7 @@ func updateCases() goalCases {
 		"no repair starts an isolated member": withDrift(func(d draft) {
 			d.fillEtcd(128 << 20)
 			d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true, Unchanged: true}
-		}, "refuse:", "ha-recover", "!raise-quota"),
+		}, "refuse:", "recover", "!raise-quota"),
 		"failed controllers with other settings": withDrift(both(draft.changeSettings, func(d draft) {
 			d.crash(3)
 			d.failAPI(1)
@@ -182,7 +182,7 @@ func updateCases() goalCases {
 		"moved without a quorum": withDrift(func(d draft) {
 			d.moveTo(1, "10.10.9.9")
 			d.crash(1, 2)
-		}, "refuse:", "ha-recover"),
+		}, "refuse:", "recover"),
 	}
 }
 

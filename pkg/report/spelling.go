@@ -8,13 +8,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
-// Spelling is how the user runs our commands. All code writes them as kubectl plugins, such as "kubectl ha-init", and a
-// Filter translates that, even in messages from the syncer. The zero value changes nothing.
+// Spelling is how the user runs our commands. All code writes them like "kubectl ha init", and a Filter translates that,
+// even in messages from the syncer. The zero value changes nothing.
 type Spelling struct {
-	// Program is what the user types before a subcommand, such as "kubectl" and "ha".
+	// Program is what the user types instead of "kubectl ha".
 	Program []string
-	// Subcommands has the subcommand of each plugin, such as "init" for "ha-init".
-	Subcommands map[string]string
+	// Plugins has the commands that the user runs as separate plugins, such as "ha-init" for "init".
+	Plugins map[string]string
 }
 
 // Respell makes a Filter translate commands. Call it before the first write. It does nothing to other streams.
@@ -26,8 +26,11 @@ func Respell(out io.Writer, s Spelling) {
 
 // apply translates the commands in a text.
 func (s Spelling) apply(text string) string {
-	for plugin, subcommand := range s.Subcommands {
-		text = strings.ReplaceAll(text, "kubectl "+plugin, shell.Join(s.Program)+" "+subcommand)
+	for name, plugin := range s.Plugins {
+		text = strings.ReplaceAll(text, "kubectl ha "+name, "kubectl "+plugin)
+	}
+	if len(s.Program) > 0 {
+		text = strings.ReplaceAll(text, "kubectl ha ", shell.Join(s.Program)+" ")
 	}
 	return text
 }
@@ -35,12 +38,12 @@ func (s Spelling) apply(text string) string {
 // Command translates a command line for the stream that it's printed to. Other commands than ours stay the same.
 func Command(out io.Writer, words []string) []string {
 	f, filtered := out.(*Filter)
-	if !filtered || len(words) < 2 || words[0] != "kubectl" {
-		return words
+	switch {
+	case !filtered || len(words) < 3 || words[0] != "kubectl" || words[1] != "ha":
+	case f.spelling.Plugins[words[2]] != "":
+		return slices.Concat([]string{"kubectl", f.spelling.Plugins[words[2]]}, words[3:])
+	case len(f.spelling.Program) > 0:
+		return slices.Concat(f.spelling.Program, words[2:])
 	}
-	subcommand, ours := f.spelling.Subcommands[words[1]]
-	if !ours {
-		return words
-	}
-	return slices.Concat(f.spelling.Program, []string{subcommand}, words[2:])
+	return words
 }

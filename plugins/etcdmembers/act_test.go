@@ -80,7 +80,7 @@ func TestActions(t *testing.T) {
 		calls  string // changes in etcd
 		output string // part of the output or error
 	}{
-		{"remove a follower", unchanged, remove("cp3"), 0, "a1 removes c3", "kubectl ha-eject cp3 -f cluster.yaml"},
+		{"remove a follower", unchanged, remove("cp3"), 0, "a1 removes c3", "kubectl ha eject cp3 -f cluster.yaml"},
 		{"remove by ID", unchanged, remove("0xC3"), 0, "a1 removes c3", "Removed cp3 (c3)"},
 		{"remove by a name from -o name", unchanged, remove(namePrefix + "cp3"), 0, "a1 removes c3",
 			"kubectl delete etcdmember cp3"},

@@ -18,7 +18,7 @@ func newAlarms(o *Options) *cobra.Command {
 		Short: "Show etcd's alarms",
 		Long:  "Show etcd's alarms, and what to do about them.",
 		Example: `  # Show the alarms
-  kubectl etcd-members alarms -f cluster.yaml`,
+  kubectl ha etcd-members alarms -f cluster.yaml`,
 		Args: arguments(0, 0, "the only subcommand is disarm"),
 		RunE: o.read(func(command *cobra.Command, _ []string) error { return o.showAlarms(command.Context()) }),
 	}
@@ -27,7 +27,7 @@ func newAlarms(o *Options) *cobra.Command {
 		Short: "Disarm all alarms after you've fixed their causes",
 		Long:  "Disarm all alarms after you've fixed their causes.",
 		Example: `  # Disarm all alarms
-  kubectl etcd-members alarms disarm -f cluster.yaml`,
+  kubectl ha etcd-members alarms disarm -f cluster.yaml`,
 		Args: arguments(0, 0, "this command disarms all alarms"),
 		RunE: o.change(func(command *cobra.Command, _ []string) error { return o.disarm(command.Context()) }),
 	}))

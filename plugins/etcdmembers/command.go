@@ -1,4 +1,4 @@
-// Package etcdmembers is `kubectl etcd-members`. It shows and maintains the control plane's etcd members, without
+// Package etcdmembers is `kubectl ha etcd-members`. It shows and maintains the control plane's etcd members, without
 // etcdctl on any host.
 package etcdmembers
 
@@ -15,29 +15,29 @@ import (
 const long = `Show the control plane's etcd members, and how many failures etcd tolerates.
 
 Without -f, the command finds the controllers through your kubeconfig. Subcommands that change something need a cluster
-file. Without -f, they use the one that kubectl ha-init has recorded in your kubeconfig's context.`
+file. Without -f, they use the one that kubectl ha init has recorded in your kubeconfig's context.`
 
 const example = `  # Show the members of the current kubeconfig's cluster
-  kubectl etcd-members
+  kubectl ha etcd-members
 
   # Use a cluster file, which also works if the API is down
-  kubectl etcd-members -f cluster.yaml
+  kubectl ha etcd-members -f cluster.yaml
 
   # Also show IDs, URLs, alarms and Raft details
-  kubectl etcd-members -f cluster.yaml -o wide
+  kubectl ha etcd-members -f cluster.yaml -o wide
 
   # Watch the members
-  kubectl etcd-members -f cluster.yaml --watch
+  kubectl ha etcd-members -f cluster.yaml --watch
 
   # Show the EtcdMember objects only, without connecting to the hosts
-  kubectl etcd-members --ssh=false`
+  kubectl ha etcd-members --ssh=false`
 
 // New returns the command. Results go to streams.Out, warnings and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:               "kubectl-etcd_members",
-		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl etcd-members"},
+		Use:               "etcd-members",
+		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl ha etcd-members"},
 		Short:             "Show and maintain the control plane's etcd members",
 		Long:              long,
 		Example:           example,

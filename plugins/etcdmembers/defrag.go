@@ -22,10 +22,10 @@ func newDefrag(o *Options) *cobra.Command {
 A member doesn't respond meanwhile. If more than 32 MiB are in use, the command first moves the controller's clients to
 the others. For that, it drains the controller in the load balancer, and restarts k0s.`,
 		Example: `  # Show the size of each database and how much of it is in use
-  kubectl etcd-members defrag -f cluster.yaml --dry-run=client
+  kubectl ha etcd-members defrag -f cluster.yaml --dry-run=client
 
   # Defragment all members
-  kubectl etcd-members defrag -f cluster.yaml`,
+  kubectl ha etcd-members defrag -f cluster.yaml`,
 		Args: arguments(0, 0, "this command defragments all members"),
 		RunE: o.change(func(command *cobra.Command, _ []string) error { return o.defrag(command.Context()) }),
 	})

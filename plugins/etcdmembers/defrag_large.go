@@ -31,7 +31,7 @@ func blocksClients(s etcd.State) bool {
 // defragOutOfService defragments each member while its controller has no clients. If the command can't use the load
 // balancer, it changes nothing, and done is false.
 func (o *Options) defragOutOfService(ctx context.Context) (done bool, err error) {
-	const command = "kubectl etcd-members defrag"
+	const command = "kubectl ha etcd-members defrag"
 	began, whole := time.Now(), o.Options
 	whole.ControllersOnly = false
 	err = whole.Complete()
@@ -52,7 +52,7 @@ func (o *Options) defragOutOfService(ctx context.Context) (done bool, err error)
 		Goal: plan.OfflineDefrag{Began: began},
 		Confirm: func(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
 			return hosts.Settings.Report.Prompt(func() error {
-				execute.PrintConsequences(confirmer.Out, p)
+				fmt.Fprint(confirmer.Out, execute.Consequences(p))
 				return confirmer.Confirm(ctx, "That moves each one's clients to the others. Defragment them?", "rerun with --yes")
 			})
 		},

@@ -17,10 +17,10 @@ func newMoveLeader(o *Options) *cobra.Command {
 		Short: "Transfer leadership to another member",
 		Long:  "Transfer leadership to another member, which avoids an election when you take the leader's host down.",
 		Example: `  # Transfer leadership to the healthy voter that's most up to date
-  kubectl etcd-members move-leader -f cluster.yaml
+  kubectl ha etcd-members move-leader -f cluster.yaml
 
   # Transfer leadership to cp2
-  kubectl etcd-members move-leader cp2 -f cluster.yaml`,
+  kubectl ha etcd-members move-leader cp2 -f cluster.yaml`,
 		Args: arguments(0, 1, "specify at most one member"),
 		RunE: o.change(func(command *cobra.Command, args []string) error {
 			to := ""

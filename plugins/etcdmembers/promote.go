@@ -17,7 +17,7 @@ func newPromote(o *Options) *cobra.Command {
 		Short: "Promote a learner to a voter",
 		Long:  "Promote a learner to a voter, if k0s didn't do it when the controller joined.",
 		Example: `  # Promote cp4
-  kubectl etcd-members promote cp4 -f cluster.yaml`,
+  kubectl ha etcd-members promote cp4 -f cluster.yaml`,
 		Args: arguments(1, 1, "specify the learner's name or ID"),
 		RunE: o.change(func(command *cobra.Command, args []string) error {
 			return o.promote(command.Context(), args[0])

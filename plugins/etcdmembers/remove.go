@@ -24,12 +24,12 @@ func newRemove(o *Options) *cobra.Command {
 		Use:   "remove NAME|ID",
 		Short: "Remove a leftover member from etcd",
 		Long: "Remove a member that has no controller, for example after a failed join. To remove a controller, " +
-			"alive or dead, use kubectl ha-eject.",
+			"alive or dead, use kubectl ha eject.",
 		Example: `  # Remove cp4, whose join failed
-  kubectl etcd-members remove cp4 -f cluster.yaml
+  kubectl ha etcd-members remove cp4 -f cluster.yaml
 
   # Remove a member that never started, and therefore has no name
-  kubectl etcd-members remove 8e9e05c52164694d -f cluster.yaml`,
+  kubectl ha etcd-members remove 8e9e05c52164694d -f cluster.yaml`,
 		Args: arguments(1, 1, "specify the member's name or ID"),
 		RunE: o.change(func(command *cobra.Command, args []string) error {
 			return o.remove(command.Context(), args[0])

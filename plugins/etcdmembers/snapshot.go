@@ -18,7 +18,7 @@ func newSnapshot(o *Options) *cobra.Command {
 		Short: "Save a snapshot of etcd's database",
 		Long:  "Save a snapshot of etcd's database, including all Secrets, to a file on this machine.",
 		Example: `  # Save a snapshot, which you can restore with "etcdutl snapshot restore"
-  kubectl etcd-members snapshot etcd.db -f cluster.yaml`,
+  kubectl ha etcd-members snapshot etcd.db -f cluster.yaml`,
 		Args: arguments(1, 1, "specify one file to write"),
 		RunE: o.read(func(command *cobra.Command, args []string) error {
 			return o.snapshot(command.Context(), args[0])

@@ -1,4 +1,4 @@
-// Package habackup implements `kubectl ha-backup`. It backs up the control plane with `k0s backup`.
+// Package habackup implements `kubectl ha backup`. It backs up the control plane with `k0s backup`.
 package habackup
 
 import (
@@ -9,7 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-const commandName = "kubectl ha-backup"
+const commandName = "kubectl ha backup"
 
 const long = `Back up the control plane to a local file.
 
@@ -19,25 +19,25 @@ To encrypt it, write it to standard output.
 
 The backup comes from the most up-to-date controller that's reachable. This also works if etcd has lost its quorum.
 
-Without -f, the command uses the cluster file that kubectl ha-init has recorded in your kubeconfig's context.`
+Without -f, the command uses the cluster file that kubectl ha init has recorded in your kubeconfig's context.`
 
 const example = `  # Back up the control plane to a file in the current directory
-  kubectl ha-backup -f cluster.yaml
+  kubectl ha backup -f cluster.yaml
 
   # Encrypt the backup with age
-  kubectl ha-backup -f cluster.yaml --output-file - | age -r age1... >prod.age
+  kubectl ha backup -f cluster.yaml --output-file - | age -r age1... >prod.age
 
   # Prove that a backup works
-  kubectl ha-backup verify prod.tar.gz -f cluster.yaml
+  kubectl ha backup verify prod.tar.gz -f cluster.yaml
 
   # Back up every controller regularly
-  kubectl ha-backup schedule --every 12h --keep 5 -f cluster.yaml`
+  kubectl ha backup schedule --every 12h --keep 5 -f cluster.yaml`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:               "kubectl-ha_backup [-f FILE] [--output-file BACKUP]",
+		Use:               "backup [-f FILE] [--output-file BACKUP]",
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
 		Short:             "Back up the control plane",
 		Long:              long,

@@ -18,7 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-// listOptions are the flags of `kubectl ha-backup list`.
+// listOptions are the flags of `kubectl ha backup list`.
 type listOptions struct {
 	options.Options
 	Output string // one of listOutputs
@@ -35,7 +35,7 @@ func newList(streams genericiooptions.IOStreams) *cobra.Command {
 
 To verify or restore one of them, use its name instead of a file.`,
 		Example: `  # List the backups, the oldest first
-  kubectl ha-backup list -f cluster.yaml`,
+  kubectl ha backup list -f cluster.yaml`,
 		Args: cli.NoArguments,
 		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}

@@ -31,17 +31,17 @@ A machine can fail together with its backups. So use --copy-command to copy each
 as root on the controller, in an empty folder that's deleted afterwards. $BACKUP is the path of the new file. Put the command in
 single quotes.
 
-kubectl ha-status shows when backups are missing. kubectl ha-join sets up the same schedule on new controllers. To change the
+kubectl ha status shows when backups are missing. kubectl ha join sets up the same schedule on new controllers. To change the
 schedule, run this command again. Settings that you leave out stay the same.`
 
 const scheduleExample = `  # Take a backup every 12 hours on each controller, and keep the last 5
-  kubectl ha-backup schedule --every 12h --keep 5 -f cluster.yaml
+  kubectl ha backup schedule --every 12h --keep 5 -f cluster.yaml
 
   # Also copy each backup to another machine, encrypted with age
-  kubectl ha-backup schedule -f cluster.yaml \
+  kubectl ha backup schedule -f cluster.yaml \
     --copy-command 'age -r age1... -o copy.age "$BACKUP" && scp copy.age "nas:${BACKUP##*/}.age"'`
 
-// scheduleOptions are the flags of `kubectl ha-backup schedule`.
+// scheduleOptions are the flags of `kubectl ha backup schedule`.
 type scheduleOptions struct {
 	options.Options
 	Every       time.Duration
@@ -118,7 +118,7 @@ func (o *scheduleOptions) Run(ctx context.Context) error {
 				fmt.Fprintln(out, "A controller can fail together with its backups. To copy them to another machine, use "+
 					"--copy-command.")
 			}
-			fmt.Fprintf(out, "To check the backups, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
+			fmt.Fprintf(out, "To check the backups, run: %s\n", o.WithClusterFlags("kubectl ha status"))
 		},
 	})
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-// unscheduleOptions are the flags of `kubectl ha-backup unschedule`.
+// unscheduleOptions are the flags of `kubectl ha backup unschedule`.
 type unscheduleOptions struct{ options.Options }
 
 func newUnschedule(streams genericiooptions.IOStreams) *cobra.Command {
@@ -27,7 +27,7 @@ func newUnschedule(streams genericiooptions.IOStreams) *cobra.Command {
 		Short: "Stop scheduled backups",
 		Long:  "Stop scheduled backups. The existing backups stay on the controllers.",
 		Example: `  # Remove the backup timer from each controller
-  kubectl ha-backup unschedule -f cluster.yaml`,
+  kubectl ha backup unschedule -f cluster.yaml`,
 		Args: cli.NoArguments,
 		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}

@@ -25,15 +25,15 @@ A controller runs another etcd and API server with a temporary copy of the backu
 them, and counts the objects. They only listen on the loopback interface, and can't reach the real cluster. No controller
 manager runs. Afterwards, the copy is deleted, even if the command is killed.
 
-BACKUP is a file, a name from kubectl ha-backup list, or - for standard input.`
+BACKUP is a file, a name from kubectl ha backup list, or - for standard input.`
 
 const verifyExample = `  # Verify a file
-  kubectl ha-backup verify prod.tar.gz -f cluster.yaml
+  kubectl ha backup verify prod.tar.gz -f cluster.yaml
 
   # Verify an encrypted backup
-  age -d -i key.txt prod.age | kubectl ha-backup verify - -f cluster.yaml`
+  age -d -i key.txt prod.age | kubectl ha backup verify - -f cluster.yaml`
 
-// verifyOptions are the argument and the flags of `kubectl ha-backup verify`.
+// verifyOptions are the argument and the flags of `kubectl ha backup verify`.
 type verifyOptions struct {
 	options.Options
 	Backup string

@@ -1,4 +1,4 @@
-// Package haeject implements `kubectl ha-eject`. It drains and removes a controller or worker, healthy or dead. It
+// Package haeject implements `kubectl ha eject`. It drains and removes a controller or worker, healthy or dead. It
 // refuses if etcd could lose its quorum. The plan is in pkg/plan/eject.go.
 package haeject
 
@@ -14,7 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-const commandName = "kubectl ha-eject"
+const commandName = "kubectl ha eject"
 
 const long = `Remove a controller or worker from the cluster and the cluster file.
 
@@ -27,34 +27,32 @@ is removed.
 
 If NODE is a worker, the command drains it, resets k0s on the host, and deletes the Node.
 
-Without -f, the command uses the cluster file that kubectl ha-init has recorded in your kubeconfig's context. If the
+Without -f, the command uses the cluster file that kubectl ha init has recorded in your kubeconfig's context. If the
 command is interrupted, run it again to finish.`
 
 const example = `  # Remove the controller cp3
-  kubectl ha-eject cp3 -f cluster.yaml
+  kubectl ha eject cp3 -f cluster.yaml
 
   # Use the cluster file of the kubeconfig's current context
-  kubectl ha-eject cp3
+  kubectl ha eject cp3
 
   # Show the steps without running them
-  kubectl ha-eject cp3 -f cluster.yaml --dry-run
+  kubectl ha eject cp3 -f cluster.yaml --dry-run
 
   # Remove it even if its pods lose the data in emptyDir volumes
-  kubectl ha-eject cp3 -f cluster.yaml --delete-emptydir-data
+  kubectl ha eject cp3 -f cluster.yaml --delete-emptydir-data
 
   # Replace it with another host
-  kubectl ha-eject cp3 --replace-with root@10.10.5.2 -f cluster.yaml`
+  kubectl ha eject cp3 --replace-with root@10.10.5.2 -f cluster.yaml`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:           "kubectl-ha_eject NODE [-f FILE] [--replace-with HOST]",
-		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Remove a controller or worker",
-		Long:          long,
-		Example:       example,
-		SilenceErrors: true,
+	command := cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "eject NODE [-f FILE] [--replace-with HOST]",
+		Short:   "Remove a controller or worker",
+		Long:    long,
+		Example: example,
 		Args: func(_ *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 0:
@@ -66,9 +64,6 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			return nil
 		},
 		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
-	}
-	cli.AddVersion(command)
-	cli.AddHelp(command)
-	o.addFlags(command.Flags())
+	})
 	return completion.Controller(command)
 }

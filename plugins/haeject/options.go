@@ -53,9 +53,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 		"continue even if other controllers are down, if the quorum holds")
 	flags.BoolVar(&o.KeepData, "keep-data", false, "stop and disable k0s on the host, but keep its data")
 	o.AddEditFile(flags)
-	flags.StringVar(&o.Snapshot, "snapshot", "",
-		"file for the etcd snapshot (default: etcd-CLUSTER-TIME.db)")
-	flags.BoolVar(&o.SkipSnapshot, "skip-snapshot", false, "don't take an etcd snapshot")
+	options.AddSnapshotFlags(flags, &o.Snapshot, &o.SkipSnapshot)
 	o.drain.AddDrainFlags(flags)
 }
 
@@ -104,10 +102,7 @@ func (o *Options) Validate() error {
 	if o.ReplaceWith != "" {
 		err = errors.Join(err, config.CheckTarget(o.ReplaceWith))
 	}
-	if o.Snapshot != "" && o.SkipSnapshot {
-		err = errors.Join(err, errors.New("--snapshot and --skip-snapshot exclude each other: use one of them"))
-	}
-	return err
+	return errors.Join(err, options.CheckSnapshotFlags(o.Snapshot, o.SkipSnapshot))
 }
 
 // Run runs the command.

@@ -46,7 +46,7 @@ func (d dialog) replacement() *controlplane.Controller { return d.executor.Scope
 func (d dialog) describe(out io.Writer, p plan.Plan) {
 	cp := d.executor.Scope()
 	d.printIntention(out, p)
-	execute.PrintConsequences(out, p)
+	fmt.Fprint(out, execute.Consequences(p))
 	if _, resets := plan.Find[plan.ResetTarget](p); resets {
 		m := d.executor.TargetHost(d.Target)
 		deleted := append([]string{m.Entry.DataDirOrDefault()}, m.CNIDirs()...)
@@ -132,11 +132,10 @@ func (d dialog) summary(out io.Writer, _ plan.Plan, result step.Result) {
 		fmt.Fprintf(out, "Your kubeconfig connects to %s. To use another controller, run:\n  %s\n", t.Name, command)
 	}
 	if d.executor.RemovalOutcome().SnapshotSaved {
-		fmt.Fprintf(out, "The etcd snapshot is in %s. It contains every Secret of the cluster, so store it safely.\n",
-			d.executor.Removal.Snapshot)
+		fmt.Fprint(out, execute.SnapshotHint(d.executor.Removal.Snapshot))
 	}
 	d.printLeftovers(out)
-	fmt.Fprintf(out, "To check the remaining members, run: %s\n", cp.Selection.Suggest("kubectl etcd-members"))
+	fmt.Fprintf(out, "To check the remaining members, run: %s\n", cp.Selection.Suggest("kubectl ha etcd-members"))
 }
 
 // entry returns the settings of the target's host, or nil if none is known.

@@ -27,7 +27,7 @@ func (o *Options) findTarget(ctx context.Context, hosts *observe.Observer) (plan
 		return worker, o.explainUnknown(err, hosts.State())
 	case o.replacement != nil:
 		return worker, &cli.UsageError{Err: fmt.Errorf("%s is a worker, but --replace-with is for controllers: add the "+
-			"new one with `kubectl ha-join --role=worker HOST -f FILE`", worker.Name)}
+			"new one with `kubectl ha join --role=worker HOST -f FILE`", worker.Name)}
 	default:
 		return worker, nil
 	}
@@ -72,7 +72,7 @@ func (o *Options) explainUnknown(err error, state *health.Snapshot) error {
 	}
 	hint := ""
 	if o.replacement != nil {
-		hint = ". To add the new host, run: " + state.Selection.Suggest("kubectl ha-join "+o.replacement.Conn.String())
+		hint = ". To add the new host, run: " + state.Selection.Suggest("kubectl ha join "+o.replacement.Conn.String())
 	}
 	return fmt.Errorf("%w of %s (etcd members: %s): it may have been removed already%s", err, o.Cluster.Name,
 		strings.Join(names, ", "), hint)

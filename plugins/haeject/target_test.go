@@ -188,7 +188,7 @@ func TestInvalidReplacement(t *testing.T) {
 	}{
 		"same host":          {"10.10.5.2", joined, cli.ExitUsage, "root@10.10.5.2:22 is the controller to remove"},
 		"same hostname":      {"10.10.2.2", func(w *world) { w.Hosts["10.10.5.2"].State.Hostname = "cp3" }, cli.ExitUsage, "same name"},
-		"unknown controller": {"cp9", nothing, cli.ExitError, "kubectl ha-join root@10.10.5.2:22"},
+		"unknown controller": {"cp9", nothing, cli.ExitError, "kubectl ha join root@10.10.5.2:22"},
 		"worker":             {"w1", nothing, cli.ExitUsage, "--role=worker"},
 	} {
 		_, err := newWorldOf(t, withNewHost(), c.change).find(c.argument, "--replace-with=10.10.5.2")

@@ -1,4 +1,4 @@
-// Package hainit implements `kubectl ha-init`. It turns new hosts, or a single controller, into a highly available
+// Package hainit implements `kubectl ha init`. It turns new hosts, or a single controller, into a highly available
 // control plane behind HAProxy. Its plan is in pkg/plan/init.go.
 package hainit
 
@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-const commandName = "kubectl ha-init"
+const commandName = "kubectl ha init"
 
 const long = `Set up a highly available k0s control plane behind HAProxy.
 
@@ -19,36 +19,30 @@ LoadBalancer document, or with --lb. The document can also describe a load balan
 you enable k0s's own load balancing. Without any load balancer, kubectl depends on a single controller.
 
 The command installs HAProxy and k0s on new hosts, including workers. If a single controller is already running, the
-command makes it highly available and keeps its workloads. It's safe to run the command on a finished cluster, for
-example to add a worker or to continue after an interruption.
+command makes it highly available and keeps its workloads. If you interrupt the command, run it again. For all
+later changes, use kubectl ha apply.
 
 The command writes a kubeconfig, and records the cluster file's path in its context. With that kubeconfig, you can add
 hosts, remove hosts and take backups without -f.`
 
 const example = `  # Set up the hosts in cluster.yaml
-  kubectl ha-init -f cluster.yaml
+  kubectl ha init -f cluster.yaml
 
   # Show the steps without running them
-  kubectl ha-init -f cluster.yaml --dry-run
+  kubectl ha init -f cluster.yaml --dry-run
 
   # Use a k0sctl file that has no load balancer
-  kubectl ha-init -f k0sctl.yaml --lb root@10.10.4.10`
+  kubectl ha init -f k0sctl.yaml --lb root@10.10.4.10`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:           "kubectl-ha_init -f FILE",
-		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Set up a highly available k0s control plane behind HAProxy",
-		Long:          long,
-		Example:       example,
-		SilenceErrors: true,
-		Args:          cli.NoArguments,
-		RunE:          func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
-	}
-	cli.AddVersion(command)
-	cli.AddHelp(command)
-	o.addFlags(command.Flags())
-	return command
+	return cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "init -f FILE",
+		Short:   "Set up a highly available k0s control plane behind HAProxy",
+		Long:    long,
+		Example: example,
+		Args:    cli.NoArguments,
+		RunE:    func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
+	})
 }

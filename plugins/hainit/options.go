@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
@@ -22,38 +21,30 @@ import (
 // Options are the command's flags.
 type Options struct {
 	options.Options
-	AdoptHAProxy    bool   // manage existing HAProxy sections without asking
-	WriteKubeconfig string // path of the kubeconfig to write; empty for none
-	MergeKubeconfig bool   // add the cluster to the user's kubeconfig instead
+	options.KubeconfigFlags
+
+	AdoptHAProxy bool // manage existing HAProxy sections without asking
 }
 
 func newOptions(streams genericiooptions.IOStreams) *Options {
-	return &Options{Options: options.NewOptions(streams), WriteKubeconfig: options.DefaultKubeconfig}
+	return &Options{Options: options.NewOptions(streams), KubeconfigFlags: options.NewKubeconfigFlags()}
 }
 
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	flags.BoolVar(&o.AdoptHAProxy, "adopt-haproxy", false,
 		"replace existing HAProxy sections for the control plane's ports without asking; a backup is kept")
-	flags.StringVar(&o.WriteKubeconfig, "write-kubeconfig", o.WriteKubeconfig,
-		"write the cluster's admin kubeconfig to this file; empty for none")
-	flags.BoolVar(&o.MergeKubeconfig, "merge-kubeconfig", false,
-		"add the cluster to your kubeconfig instead of writing a new file")
+	o.AddKubeconfigFlags(flags)
 }
 
 // Validate checks the flags.
 func (o *Options) Validate() error {
-	err := o.Options.Validate()
-	if _, missing := os.Stat(o.Kubeconfig); o.Kubeconfig != "" && missing != nil && !o.MergeKubeconfig {
-		err = errors.Join(err, errors.New("--kubeconfig needs --merge-kubeconfig if the file doesn't exist: to write "+
-			"a new file, use --write-kubeconfig"))
-	}
-	return err
+	return errors.Join(o.Options.Validate(), o.ValidateKubeconfig(o.KubeconfigFlags))
 }
 
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
-	k := o.kubeconfig()
+	k := o.KubeconfigFile(o.KubeconfigFlags)
 	o.Kubeconfigs = []string{k.Path}
 	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
@@ -72,7 +63,7 @@ func (o *Options) Run(ctx context.Context) error {
 
 // confirmRestart asks before the command interrupts API servers, and returns an error if the user declines.
 func confirmRestart(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan) error {
-	execute.PrintConsequences(confirmer.Out, p)
+	fmt.Fprint(confirmer.Out, execute.Consequences(p))
 	if conversion, _ := plan.Find[plan.AddExternalAddress](p); len(conversion.Active) == 0 {
 		return nil
 	}
@@ -87,7 +78,7 @@ func (o *Options) summary(out io.Writer, cp *controlplane.Scope, result step.Res
 		fmt.Fprintf(out, "There's no load balancer, so kubectl depends on the controller %s. To change that, disable\n"+
 			"nodeLocalLoadBalancing in the cluster file, and run this command with --lb HOST.\n", cp.File.LoadBalancer.Address)
 	}
-	if flags := o.kubectlFlags(); flags != "" && result.Changed > 0 {
-		fmt.Fprintf(out, "To see its nodes, run: kubectl %s get nodes\n", flags)
+	if result.Changed > 0 {
+		fmt.Fprint(out, o.KubeconfigHint(o.KubeconfigFile(o.KubeconfigFlags)))
 	}
 }

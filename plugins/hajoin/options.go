@@ -111,7 +111,7 @@ func (o *Options) summary(out io.Writer, cp *controlplane.Scope, p plan.Plan, re
 	}
 	fmt.Fprintln(out, execute.Outcome(cp, cp.Voters()))
 	if cp.File.LoadBalancer.Syncer.Enabled && len(syncerinstall.NewPodWorkers(cp.Hosts())) > 0 {
-		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n", o.WithClusterFlags("kubectl ha-init"))
+		fmt.Fprintf(out, "To let the syncer use the new workers, run: %s\n", o.WithClusterFlags("kubectl ha apply"))
 	}
-	fmt.Fprintf(out, "To check the cluster, run: %s\n", o.WithClusterFlags("kubectl ha-status"))
+	fmt.Fprintf(out, "To check the cluster, run: %s\n", o.WithClusterFlags("kubectl ha status"))
 }

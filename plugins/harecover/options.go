@@ -38,7 +38,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&o.PoweredOff, "powered-off", nil,
 		"names of unreachable controllers that are powered off or disconnected, to skip the question about each one")
 	flags.StringVar(&o.FromBackup, "from-backup", "",
-		"backup to restore: a file, a name from kubectl ha-backup list, or - for standard input")
+		"backup to restore: a file, a name from kubectl ha backup list, or - for standard input")
 	flags.StringVar(&o.ReplaceCluster, "replace-cluster", "",
 		"name of the cluster, to confirm in a script that the backup replaces its data")
 	flags.BoolVar(&o.KeepVersion, "keep-version", false,

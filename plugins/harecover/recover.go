@@ -119,7 +119,7 @@ func age(ctx context.Context, m *controlplane.Controller, now time.Time) string 
 // that could be part of another control plane, the user has to type its name, unless it's in poweredOff.
 func confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan, findings, poweredOff []string) error {
 	if !takesOver(p) { // the other controllers only have to join
-		execute.PrintConsequences(confirmer.Out, p)
+		fmt.Fprint(confirmer.Out, execute.Consequences(p))
 		return nil
 	}
 	heading := "A recovery was interrupted:"
@@ -131,7 +131,7 @@ func confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan, finding
 	for _, line := range findings {
 		fmt.Fprintln(confirmer.Out, "  "+line)
 	}
-	execute.PrintConsequences(confirmer.Out, p)
+	fmt.Fprint(confirmer.Out, execute.Consequences(p))
 	if force.LostMayHaveQuorum() {
 		fmt.Fprintln(confirmer.Out, "If an unreachable controller still runs, it could continue as a second control "+
 			"plane with different data.")
@@ -184,6 +184,6 @@ func (o *Options) printLeftovers(out io.Writer, p plan.Plan, before *health.Snap
 	if len(lost) > 0 {
 		fmt.Fprintf(out, "%s: if one of these controllers comes back, its etcd data may have changes that are lost "+
 			"now. Copy it if you need them.\nClean the host:\n  %s\nThen add it again:\n  %s HOST\n",
-			strings.Join(lost, ", "), machine.CleanCommand(lostEntry), o.WithClusterFlags("kubectl ha-join"))
+			strings.Join(lost, ", "), machine.CleanCommand(lostEntry), o.WithClusterFlags("kubectl ha join"))
 	}
 }

@@ -144,7 +144,7 @@ func announce(out io.Writer, file *backup.File, counts [][]kube.Count, changes [
 	if continues(p) {
 		fmt.Fprintf(out, "An interrupted run has restored it on %s. Changes since then stay.\n", p[0].Scope.Seed.Name)
 	}
-	execute.PrintConsequences(out, p)
+	fmt.Fprint(out, execute.Consequences(p))
 }
 
 // confirmRestore asks for confirmation. To replace a cluster's data, the user has to type its name.
@@ -175,7 +175,7 @@ func (o *Options) printRestored(out io.Writer, file *backup.File, version string
 			strings.Join(unknownNodes, ", "))
 	}
 	if inFile := o.Cluster.Cluster.K0s.Version; inFile != "" && !k0s.SameVersion(inFile, version) {
-		fmt.Fprintf(out, "The cluster runs k0s %s. Write that in spec.k0s.version, or kubectl ha-update installs %s.\n",
+		fmt.Fprintf(out, "The cluster runs k0s %s. Write that in spec.k0s.version, or kubectl ha apply installs %s.\n",
 			version, inFile)
 	}
 }

@@ -1,4 +1,4 @@
-// Package hareset implements `kubectl ha-reset`. It removes a cluster from its hosts and load balancers. The goal is
+// Package hareset implements `kubectl ha reset`. It removes a cluster from its hosts and load balancers. The goal is
 // plan.Reset.
 package hareset
 
@@ -10,7 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-const commandName = "kubectl ha-reset"
+const commandName = "kubectl ha reset"
 
 const long = `Delete a cluster with all its data, after you've typed its name.
 
@@ -21,19 +21,19 @@ belongs to another cluster.
 If the command is interrupted, or if hosts are unreachable, run it again in the same directory.`
 
 const example = `  # Show what would be removed
-  kubectl ha-reset -f cluster.yaml --dry-run
+  kubectl ha reset -f cluster.yaml --dry-run
 
   # Delete the cluster
-  kubectl ha-reset -f cluster.yaml
+  kubectl ha reset -f cluster.yaml
 
   # Delete the cluster prod in a script
-  kubectl ha-reset -f cluster.yaml --delete-cluster prod`
+  kubectl ha reset -f cluster.yaml --delete-cluster prod`
 
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:               "kubectl-ha_reset -f FILE",
+		Use:               "reset -f FILE",
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
 		Short:             "Delete the cluster, and clean up its hosts",
 		Long:              long,

@@ -15,16 +15,16 @@ import (
 const scriptLong = `Print a shell script that stops k0s on one host, and deletes its data there.
 
 Run the script as root on a host that's no longer in a cluster. To remove a host from its cluster,
-use kubectl ha-eject instead. The script doesn't ask for confirmation.
+use kubectl ha eject instead. The script doesn't ask for confirmation.
 
 Plain k0s reset can delete the files of mounted volumes. The script unmounts them first, and deletes
 nothing if that fails.`
 
 const scriptExample = `  # Reset a host
-  kubectl ha-reset script | ssh root@10.10.3.2 sh
+  kubectl ha reset script | ssh root@10.10.3.2 sh
 
   # Clean a host that was unreachable when you removed it
-  kubectl ha-reset script --all | ssh ops@10.10.3.2 sudo sh`
+  kubectl ha reset script --all | ssh ops@10.10.3.2 sudo sh`
 
 func newScript(streams genericiooptions.IOStreams) *cobra.Command {
 	var host k0s.Instance

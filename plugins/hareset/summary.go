@@ -47,7 +47,7 @@ func (o *Options) summary(out io.Writer, p plan.Plan, result step.Result) {
 			o.Cluster.Cluster.Name, cli.Count(len(all.Hosts), "host"))
 	}
 	if last, _ := plan.Find[plan.TakeLastBackup](p); last.Path != "" {
-		restore := o.WithClusterFlags("kubectl ha-recover --from-backup " + shell.Word(last.Path))
+		restore := o.WithClusterFlags("kubectl ha recover --from-backup " + shell.Word(last.Path))
 		fmt.Fprintf(out, "The last backup is %s.\n%s\nTo restore it, run: %s\n", last.Path, backup.Warning, restore)
 	}
 }

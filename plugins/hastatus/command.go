@@ -1,4 +1,4 @@
-// Package hastatus implements `kubectl ha-status`. It shows whether the control plane is healthy, and how to fix what
+// Package hastatus implements `kubectl ha status`. It shows whether the control plane is healthy, and how to fix what
 // isn't. The rules are in pkg/health.
 package hastatus
 
@@ -9,7 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-const commandName = "kubectl ha-status"
+const commandName = "kubectl ha status"
 
 const long = `Show whether the control plane is healthy. For each problem, the command names the cause and the fix.
 
@@ -21,22 +21,22 @@ The exit code is 0 if everything is healthy, 1 if there are problems, and 4 if s
 don't change it. For a bug report, attach the output of -o snapshot.`
 
 const example = `  # Check the current kubeconfig's cluster
-  kubectl ha-status
+  kubectl ha status
 
   # Use a cluster file, which also works if the API is down
-  kubectl ha-status -f cluster.yaml
+  kubectl ha status -f cluster.yaml
 
   # Wait until everything is healthy, for example after a reboot
-  kubectl ha-status --wait=10m
+  kubectl ha status --wait=10m
 
   # Refresh until interrupted
-  kubectl ha-status --watch`
+  kubectl ha status --watch`
 
 // New returns the command. Results go to streams.Out, warnings and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	command := &cobra.Command{
-		Use:           "kubectl-ha_status [-f FILE]",
+		Use:           "status [-f FILE]",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
 		Short:         "Show whether the control plane is healthy",
 		Long:          long,

@@ -18,7 +18,7 @@ func TestFixesHaveTheUsersSpelling(t *testing.T) {
 	snapshot := &health.Snapshot{
 		Taken:     time.Now(),
 		Selection: health.Selection{File: "c.yaml"},
-		Objects:   &health.Objects{Unknown: &health.Cause{Text: "kubectl ha-update is running"}},
+		Objects:   &health.Objects{Unknown: &health.Cause{Text: "kubectl ha apply is running"}},
 		Admins:    []kube.Admin{{File: "kubeconfig", User: "admin"}}, // it has expired
 	}
 	show := func(format string) string {
@@ -26,7 +26,7 @@ func TestFixesHaveTheUsersSpelling(t *testing.T) {
 		o := newOptions(genericiooptions.IOStreams{Out: report.NewFilter(&out)})
 		o.Output = format
 		report.Respell(o.Out, report.Spelling{
-			Program: []string{"my tools/kubectl-ha"}, Subcommands: map[string]string{"ha-update": "update"},
+			Program: []string{"my tools/kubectl-ha"}, Subcommands: map[string]string{"apply": "update"},
 		})
 		if err := o.print(o.Out, snapshot, report.Painter{}); err != nil {
 			t.Fatal(err)
@@ -45,7 +45,7 @@ func TestFixesHaveTheUsersSpelling(t *testing.T) {
 		!slices.Equal(found[0].Fix[0].Command, want) {
 		t.Errorf("got %+v, want the fix %q", status.Findings, want)
 	}
-	if observed := show("snapshot"); !strings.Contains(observed, "kubectl ha-update is running") {
+	if observed := show("snapshot"); !strings.Contains(observed, "kubectl ha apply is running") {
 		t.Errorf("a snapshot must show what was observed, but got\n%s", observed)
 	}
 }

@@ -25,7 +25,7 @@ func matches(pattern, text string) []string {
 // commandName matches the name of a plugin.
 const commandName = `\b(ha-[a-z]+|etcd-members)\b`
 
-// asSeparatePlugins replaces commands such as kubectl ha init with kubectl ha-init.
+// asSeparatePlugins replaces commands such as kubectl ha init with kubectl ha init.
 func asSeparatePlugins(text string) string {
 	return strings.NewReplacer("kubectl ha etcd-", "kubectl etcd-", "kubectl ha ", "kubectl ha-").Replace(text)
 }

@@ -12,27 +12,13 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers"
-	"github.com/kubectl-ha/kubectl-ha/plugins/habackup"
-	"github.com/kubectl-ha/kubectl-ha/plugins/haeject"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
-	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
-	"github.com/kubectl-ha/kubectl-ha/plugins/haupdate"
+	"github.com/kubectl-ha/kubectl-ha/plugins"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
 const root = "../.." // the repository
 
-func commands() []*cobra.Command {
-	streams := genericiooptions.NewTestIOStreamsDiscard()
-	return []*cobra.Command{
-		hainit.New(streams), hajoin.New(streams), haeject.New(streams), haupdate.New(streams), hastatus.New(streams),
-		habackup.New(streams), harecover.New(streams), hareset.New(streams), etcdmembers.New(streams),
-	}
-}
+func commands() []*cobra.Command { return plugins.Commands(genericiooptions.NewTestIOStreamsDiscard()) }
 
 const generated = "<!-- Generated from the help texts by `go test ./test/docs -update`. -->\n\n"
 

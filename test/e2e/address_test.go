@@ -47,7 +47,7 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestVirtualAddress starts with one load balancer. While clients use its address, ha-init adds a second load balancer and a virtual
+// TestVirtualAddress starts with one load balancer. While clients use its address, ha init adds a second load balancer and a virtual
 // address. Then each load balancer fails in the moment in which the syncer has to drain a controller.
 func TestVirtualAddress(t *testing.T) {
 	t.Parallel()
@@ -114,17 +114,17 @@ func TestAddressFaults(t *testing.T) {
 
 	s.sh(guide[0], "ip addr add "+s.virtualAddress()+"/16 dev eth0")
 	if r := s.haInit(); r.code != 3 || !strings.Contains(r.stderr, "in use by another machine") {
-		t.Errorf("ha-init must refuse an address that another machine has: exit code %d\n%s", r.code, r.stderr)
+		t.Errorf("ha init must refuse an address that another machine has: exit code %d\n%s", r.code, r.stderr)
 	}
 	s.sh(guide[0], "ip addr del "+s.virtualAddress()+"/16 dev eth0")
 
 	block("-A")
 	if r := s.haInit(); r.code == 0 || !strings.Contains(r.stderr, "don't receive each other's VRRP packets") {
-		t.Errorf("ha-init must fail if VRRP is blocked: exit code %d\n%s", r.code, r.stderr)
+		t.Errorf("ha init must fail if VRRP is blocked: exit code %d\n%s", r.code, r.stderr)
 	}
 	for _, name := range balancers {
 		if left := s.sh(name, "ls /etc/keepalived/keepalived.conf /etc/kubectl-ha/keepalived.conf 2>/dev/null; systemctl is-active keepalived || true"); left != "inactive" {
-			t.Errorf("ha-init left something on %s: %s", name, left)
+			t.Errorf("ha init left something on %s: %s", name, left)
 		}
 	}
 	block("-D")
@@ -132,7 +132,7 @@ func TestAddressFaults(t *testing.T) {
 	s.activeBalancer()
 
 	block("-A")
-	s.eventually("ha-status finds two holders", func(ctx context.Context) error {
+	s.eventually("ha status finds two holders", func(ctx context.Context) error {
 		if r := s.run(ctx, haStatus, "-f", s.path("cluster.yaml")); r.code != 1 || !strings.Contains(r.stdout, "at the same time") {
 			return fmt.Errorf("exit code %d:\n%s", r.code, r.stdout)
 		}

@@ -50,7 +50,7 @@ func (s *site) attackWithLinks(name string) {
 
 	write("second")
 	asUser(linkFile)
-	wantRefusal(s.run(s.t.Context(), haUpdate, "-f", s.path("cluster.yaml"), "--yes"))
+	wantRefusal(s.run(s.t.Context(), haApply, "-f", s.path("cluster.yaml"), "--yes"))
 	s.write(clusterFile{members: controller(name)})
 }
 
@@ -70,7 +70,7 @@ func (s *site) attackWithKubeconfig(name string) {
 	// client-go only runs the program if there's no client certificate.
 	s.sh(name, "cp -p "+file+" /root/admin.conf && sed -i /client-.*-data:/d "+file)
 	r := s.run(s.t.Context(), haStatus, "-f", s.path("cluster.yaml"), "--request-timeout", "10s")
-	s.t.Logf("ha-status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
+	s.t.Logf("ha status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
 	s.sh(name, "cp -p /root/admin.conf "+file)
 	if _, err := os.Stat(marker); err == nil {
 		s.t.Error("the controller has run a program on this machine")

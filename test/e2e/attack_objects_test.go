@@ -45,7 +45,7 @@ func TestAttacksFromObjects(t *testing.T) {
 	status := func(s *site) result {
 		r := s.run(s.t.Context(), haStatus, "--kubeconfig", s.path("kubeconfig"), "--ssh-key", s.KeyPath(),
 			"--request-timeout=30s")
-		s.t.Logf("ha-status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
+		s.t.Logf("ha status: exit code %d\n%s%s", r.code, r.stderr, r.stdout)
 		return r
 	}
 	const kubelet = "k0s kubectl --kubeconfig /var/lib/k0s/kubelet.conf "

@@ -41,10 +41,10 @@ func TestAttacksFromWorkers(t *testing.T) {
 		s.sh(guide[0], `cp /etc/k0s/k0s.yaml /root/k0s.yaml
 sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {oidc-username-claim: hunter5}/' /etc/k0s/k0s.yaml`)
 		defer s.sh(guide[0], "cp /root/k0s.yaml /etc/k0s/k0s.yaml")
-		s.says(s.update(0, "--dry-run"), "+ spec.api.extraArgs.event-ttl: 2h", "oidc-client-id: ${VALUE}",
+		s.says(s.apply(0, "--dry-run"), "+ spec.api.extraArgs.event-ttl: 2h", "oidc-client-id: ${VALUE}",
 			"oidc-username-claim: ***", "echo ${VALUE} >&2; false")
 		s.neverPrints("hunter")
-		r := s.update(1, "-v")
+		r := s.apply(1, "-v")
 		if !strings.Contains(r.stderr, "${VALUE} (exit") || strings.Contains(r.stderr, "hunter") {
 			s.t.Error("the hook's error must have the variable's name instead of its value")
 		}
@@ -57,7 +57,7 @@ sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {oidc-username-claim: hunter
 		s.fakeK0s(attacker, current.String())
 		write(s, current.String(), "environment: {A: b}",
 			`hooks: {upgrade: {before: ['printf "\033[2Jhello\342\200\256" >&2; false']}}`)
-		if r := s.update(1); !strings.Contains(r.stderr, "[2Jhello") || strings.ContainsAny(r.stderr, "\x1b\u202e") {
+		if r := s.apply(1); !strings.Contains(r.stderr, "[2Jhello") || strings.ContainsAny(r.stderr, "\x1b\u202e") {
 			s.t.Errorf("want the hook's message without control characters, got %q", r.stderr)
 		}
 	})
@@ -66,8 +66,8 @@ sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {oidc-username-claim: hunter
 		next := fmt.Sprintf("v%d.%d.99+k0s.0", current.Major, current.Minor) // it can't be downloaded
 		s.fakeK0s(attacker, next)
 		write(s, next)
-		s.says(s.update(0, "--dry-run"), "download https://github.com/k0sproject/k0s/")
-		s.update(1)
+		s.says(s.apply(0, "--dry-run"), "download https://github.com/k0sproject/k0s/")
+		s.apply(1)
 		s.sh(guide[0], "k0s version && test ! -e "+attackMarker)
 	})
 
@@ -81,17 +81,17 @@ sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {oidc-username-claim: hunter
 		s.fakeK0s(attacker, next)
 		write(s, next, "k0sDownloadURL: "+s.serve(other))
 		if next != current.String() {
-			s.says(s.update(0, "--dry-run"), "isn't verified", "K0sChecksums")
+			s.says(s.apply(0, "--dry-run"), "isn't verified", "K0sChecksums")
 		}
 		text, err := os.ReadFile(s.path("cluster.yaml"))
 		s.must(err)
 		text = fmt.Appendf(text, "---\napiVersion: kubectl-ha.io/v1alpha1\nkind: K0sChecksums\n"+
 			"spec: {version: %s, sha256: {amd64: %[2]s, arm64: %[2]s}}\n", next, wrong)
 		s.must(os.WriteFile(s.path("cluster.yaml"), text, 0o600))
-		s.says(s.update(1), "its SHA-256 is "+right)
+		s.says(s.apply(1), "its SHA-256 is "+right)
 		s.sh(guide[0], "! sha256sum /usr/local/bin/k0s* | grep "+right)
 		s.editFile(wrong, right)
-		s.update(0, "--skip-drain")
+		s.apply(0, "--skip-drain")
 		for _, name := range []string{guide[0], attacker} {
 			s.sh(name, "sha256sum /usr/local/bin/k0s | grep "+right)
 		}
@@ -116,7 +116,7 @@ func (s *site) fakeK0s(name, version string) {
 func (s *site) neverPrints(texts ...string) {
 	s.t.Helper()
 	for _, command := range [][]string{
-		{haStatus}, {haStatus, "-o", "json"}, {haInit, "--dry-run", "-v"}, {haUpdate, "--dry-run", "-v"}, {haUpdate},
+		{haStatus}, {haStatus, "-o", "json"}, {haInit, "--dry-run", "-v"}, {haApply, "--dry-run", "-v"}, {haApply},
 	} {
 		r := s.run(s.t.Context(), command[0], append(command[1:], "-f", "cluster.yaml")...)
 		for _, text := range texts {

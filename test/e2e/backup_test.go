@@ -16,13 +16,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-const haBackup = "../../bin/kubectl-ha_backup"
-
-// backup runs ha-backup with the site's cluster file, and checks the exit code.
+// backup runs ha backup with the site's cluster file, and checks the exit code.
 func (s *site) backup(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haBackup, append(args, "-f", s.path("cluster.yaml"))...)
-	s.t.Logf("ha-backup %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	s.t.Logf("ha backup %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
 	}
@@ -62,7 +60,7 @@ func TestBackup(t *testing.T) {
 	s.checkScheduled(first, 2)
 
 	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !regexp.MustCompile(`Backups +latest just now\n`).MatchString(r.stdout) {
-		t.Error("ha-status must show the latest backup")
+		t.Error("ha status must show the latest backup")
 	}
 
 	s.write(clusterFile{members: controller(guide...)})

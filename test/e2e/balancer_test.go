@@ -110,7 +110,7 @@ func TestHAProxy(t *testing.T) {
 		s.sh(loadBalancer, "systemctl restart haproxy")
 		s.awaitServers(guide...)
 		if r := s.mustInit(); !strings.Contains(r.stdout, "Nothing changed") {
-			t.Errorf("ha-init must find nothing to change after the restart: %s", r.stdout)
+			t.Errorf("ha init must find nothing to change after the restart: %s", r.stdout)
 		}
 	})
 }

@@ -44,7 +44,7 @@ func TestBenchFailover(t *testing.T) {
 		{"HAProxy crashes", run("pkill -9 -x haproxy"), run("true")},
 		{"planned shutdown", run("systemctl stop keepalived haproxy"), run("systemctl start haproxy keepalived")},
 	}
-	t.Run("kubectl ha-init", func(t *testing.T) { s.in(t).benchEvents(events) })
+	t.Run("kubectl ha init", func(t *testing.T) { s.in(t).benchEvents(events) })
 	t.Run("usual configuration", func(t *testing.T) {
 		for _, name := range []string{loadBalancer, secondBalancer} {
 			s.sh(name, fmt.Sprintf("sed -i '%s' %s && systemctl restart keepalived", usualConfig, keepalived.IncludedPath))

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestBenchInit measures ha-init on new hosts, with two load balancers, a virtual address and the syncer.
+// TestBenchInit measures ha init on new hosts, with two load balancers, a virtual address and the syncer.
 func TestBenchInit(t *testing.T) {
 	s := bareSite(t, append([]string{loadBalancer + ":bare", secondBalancer + ":bare"}, guide...)...)
 	s.write(clusterFile{

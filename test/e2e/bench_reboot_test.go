@@ -103,7 +103,7 @@ func TestBenchReboot(t *testing.T) {
 	probe := s.serveWeb(workers[0])
 	for sent := 0; sent < 20_000; {
 		s.whileServing(probe, func() {
-			sent += s.underLoadAt(s.virtualAddress(), func() { s.update(0, slices.Concat([]string{"--reboot"}, guide, workers)...) }).Requests
+			sent += s.underLoadAt(s.virtualAddress(), func() { s.ha(haReboot, 0, slices.Concat(guide, workers)...) }).Requests
 		})
 	}
 	s.rebootBalancers(both)
@@ -129,7 +129,7 @@ func (s *site) rebootBalancers(names []string) {
 	s.must(err)
 	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
 	s.must(err)
-	s.update(0, append([]string{"--reboot"}, names...)...)
+	s.ha(haReboot, 0, names...)
 	report := load.Stop()
 	s.t.Logf("load balancers: %s", report)
 	if report.LongestGap > 200*time.Millisecond {
@@ -166,7 +166,7 @@ func TestBenchUpgrade(t *testing.T) {
 	probe := s.serveWeb(workers[0])
 	s.editFile(k0sExecutable, newer)
 	if isOld {
-		s.says(s.update(3), dropIn)
+		s.says(s.apply(3), dropIn)
 		s.editFile(oldFormat, newFormat)
 	}
 
@@ -179,13 +179,13 @@ func TestBenchUpgrade(t *testing.T) {
 	s.editFile("  k0s:\n", "  k0s:\n    version: "+string(version))
 	const nowhere = "http://127.0.0.1:1/k0s"
 	s.editFile(" files: [", ` files: [{src: "`+nowhere+`-%v-%p", dstDir: /var/lib/k0s/images}, `)
-	s.says(s.update(1), nowhere)
+	s.says(s.apply(1), nowhere)
 	if now := s.sh(guide[0], "k0s version"); now == strings.TrimSpace(string(version)) {
 		t.Fatal("a controller was upgraded, although the workers have no bundle")
 	}
 	s.editFile(nowhere, s.serve(s.path("bundle.tar")))
 
-	s.whileServing(probe, func() { s.underLoad(func() { s.says(s.update(0), "importing images") }) })
+	s.whileServing(probe, func() { s.underLoad(func() { s.says(s.apply(0), "importing images") }) })
 	s.sh(workers[1], "ls /var/lib/k0s/images/k0s-v1.*-"+runtime.GOARCH)
 	t.Log(s.sh(guide[0], "k0s kubectl get nodes,pods -A -o wide"))
 	s.checkSchedulable()

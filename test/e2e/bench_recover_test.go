@@ -88,7 +88,7 @@ func TestBenchRecoverInPlace(t *testing.T) {
 	s.checkUpdated()
 }
 
-// TestBenchRecoverUpgrade upgrades from K0S_BINARY to K0S_UPGRADE, and goes back with the backup that ha-update has taken.
+// TestBenchRecoverUpgrade upgrades from K0S_BINARY to K0S_UPGRADE, and goes back with the backup that ha apply has taken.
 func TestBenchRecoverUpgrade(t *testing.T) {
 	newer := os.Getenv("K0S_UPGRADE")
 	if newer == "" {
@@ -110,7 +110,7 @@ func TestBenchRecoverUpgrade(t *testing.T) {
 
 	useFormat(newFormat)
 	s.editFile(k0sExecutable, newer)
-	name := s.rollbackHint(s.update(0))
+	name := s.rollbackHint(s.apply(0))
 	s.createObject("after")
 	s.says(s.recover(1, "--from-backup="+name, replaceLab), "k0sBinaryPath")
 	s.editFile(newer, k0sExecutable)
@@ -124,5 +124,5 @@ func TestBenchRecoverUpgrade(t *testing.T) {
 		}
 		return nil
 	})
-	s.says(s.update(0), "Nothing to change")
+	s.says(s.apply(0), "Nothing to change")
 }

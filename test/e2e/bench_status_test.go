@@ -52,9 +52,9 @@ func (s *site) measureIdleCommands() {
 		took          []time.Duration
 	}{
 		{name: "ssh HOST true", program: ssh, args: []string{"-F", s.SSHConfig(), guide[0], "true"}, limit: 1},
-		{name: "ha-status", program: haStatus, args: append(file, "--request-timeout=1m"), limit: 2.5},
-		{name: "ha-init", program: haInit, args: file, limit: 3},
-		{name: "ha-update", program: haUpdate, args: file, limit: 3},
+		{name: "ha status", program: haStatus, args: append(file, "--request-timeout=1m"), limit: 2.5},
+		{name: "ha init", program: haInit, args: file, limit: 3},
+		{name: "ha apply", program: haApply, args: file, limit: 3},
 	}
 	for range runs { // the commands take turns, so that a busy moment affects all of them
 		for i, c := range commands {

@@ -23,7 +23,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
-// TestBenchUpdate measures ha-update on three controllers under load. It repeats each change until clients have sent enough requests.
+// TestBenchUpdate measures ha apply on three controllers under load. It repeats each change until clients have sent enough requests.
 func TestBenchUpdate(t *testing.T) {
 	s := newSite(t, "guide")
 	s.write(clusterFile{members: controller(guide...)})
@@ -35,7 +35,7 @@ func TestBenchUpdate(t *testing.T) {
 		var took []time.Duration
 		for round := 1; round == 1 || sent < requests; round++ {
 			change(round)
-			report := s.underLoad(func() { took = append(took, s.update(code).took.Round(100*time.Millisecond)) })
+			report := s.underLoad(func() { took = append(took, s.apply(code).took.Round(100*time.Millisecond)) })
 			sent, failed = sent+report.Requests, failed+len(report.Failures)
 		}
 		fmt.Fprintf(&table, "\n%-16s %d of %d requests failed; took %v", name, failed, sent, took)
@@ -66,8 +66,8 @@ func TestBenchUpdateDistant(t *testing.T) {
 	load, err := apiload.Start(t.Context(), apiload.Config{API: config, Clients: 3, ClientRate: 30, Timeout: oneRetry})
 	s.must(err)
 	s.writeAPIArguments("event-ttl: 2h")
-	s.killedAt("update-controllers: restarting", haUpdate, "--yes")
-	s.update(0)
+	s.killedAt("update-controllers: restarting", haApply, "--yes")
+	s.apply(0)
 	report := load.Stop()
 	t.Log(report)
 	if len(report.Failures) > 0 {
@@ -99,7 +99,7 @@ func TestBenchUpdateWorkers(t *testing.T) {
 	}
 	s.editFile("  k0s:\n", entries.String()+"  k0s:\n")
 	shrink(t)
-	result := s.update(0, "--dry-run")
+	result := s.apply(0, "--dry-run")
 	s.says(result, fmt.Sprintf("and %d more", workers-9))
 	t.Logf("a dry run with %d workers took %s and %d MB", workers, result.took.Round(100*time.Millisecond), result.maxRSS/1e6)
 }

@@ -122,7 +122,7 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 	s.checkPeers(all...)
 	holder := s.holder(all...)
 	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.virtualAddress()+" on "+holder) {
-		t.Error("ha-status must show who has the virtual address")
+		t.Error("ha status must show who has the virtual address")
 	}
 	if r := s.etcdMembers(0); !strings.Contains(r.stdout, holder) {
 		t.Error("etcd-members must work without a LoadBalancer document")
@@ -133,9 +133,9 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 		prepare(holder)
 		s.loadOnVirtualAddress(holder+" leaves with the virtual address", func() {
 			r := s.run(t.Context(), haEject, append(selection, holder, "--yes", "--skip-snapshot")...)
-			t.Logf("ha-eject: exit code %d after %s\n%s%s", r.code, r.took, r.stderr, r.stdout)
+			t.Logf("ha eject: exit code %d after %s\n%s%s", r.code, r.took, r.stderr, r.stdout)
 			if r.code != 0 {
-				t.Fatal("ha-eject failed")
+				t.Fatal("ha eject failed")
 			}
 		})
 		all = slices.DeleteFunc(all, func(name string) bool { return name == holder })

@@ -28,7 +28,7 @@ func TestADryRunPrintsThePlanThatARunExecutes(t *testing.T) {
 	planned := titles(`(?m)^\W+\d+\. run +(.*)$`, dry.stdout)
 	screen := s.initOnATerminal()
 	if ran := titles(`(?m)^✓ (.*) \(\d+\.\ds\)$`, screen); len(planned) == 0 || !slices.Equal(planned, ran) {
-		t.Errorf("the dry run shows the steps\n%q\nbut ha-init ran\n%q", planned, ran)
+		t.Errorf("the dry run shows the steps\n%q\nbut ha init ran\n%q", planned, ran)
 	}
 	// `option tcplog` depends on the distribution's configuration, which only exists after the package is installed.
 	file := s.sh(loadBalancer, "grep -v '^    option tcplog$' "+haproxyConfig)
@@ -66,7 +66,7 @@ func titles(pattern, text string) []string {
 	return found
 }
 
-// initOnATerminal runs ha-init on a terminal, and widens the terminal while k0s is being uploaded. It returns the final screen.
+// initOnATerminal runs ha init on a terminal, and widens the terminal while k0s is being uploaded. It returns the final screen.
 // The live progress must be gone by then, and the result must be below the steps.
 func (s *site) initOnATerminal() string {
 	s.t.Helper()

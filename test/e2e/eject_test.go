@@ -21,20 +21,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
 
-const haEject = "../../bin/kubectl-ha_eject"
-
-// eject runs ha-eject with the cluster file, and checks the exit code.
+// eject runs ha eject with the cluster file, and checks the exit code.
 func (s *site) eject(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haEject, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
-	s.t.Logf("ha-eject %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	s.t.Logf("ha eject %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
 	}
 	return r
 }
 
-// refuses checks that ha-eject refuses the removal, with an error that contains a text.
+// refuses checks that ha eject refuses the removal, with an error that contains a text.
 func (s *site) refuses(says string, args ...string) {
 	s.t.Helper()
 	if r := s.eject(3, append(args, "--yes")...); !strings.Contains(r.stderr, says) {
@@ -202,7 +200,7 @@ func (s *site) ejectDownToOne(last, next string) {
 	s.checkClean(last)
 }
 
-// checkClaim creates a worker's Node that claims to be a controller, with the address of a real one. ha-eject must not accept the
+// checkClaim creates a worker's Node that claims to be a controller, with the address of a real one. ha eject must not accept the
 // Node as a controller, and must still be able to remove the real one.
 func (s *site) checkClaim(name string) {
 	nodes := s.api().Client.CoreV1().Nodes()
@@ -212,13 +210,13 @@ func (s *site) checkClaim(name string) {
 	}, metav1.CreateOptions{})
 	s.must(err)
 	if r := s.eject(0, "impostor", "--dry-run=client"); strings.Contains(r.stdout, "k0s reset") {
-		s.t.Error("ha-eject must only delete the Node")
+		s.t.Error("ha eject must only delete the Node")
 	}
 	s.eject(0, name, "--dry-run=client")
 	s.must(nodes.Delete(s.t.Context(), "impostor", metav1.DeleteOptions{}))
 }
 
-// refuseMoved gives one of two controllers another address and hostname, which neither etcd nor the API know. ha-eject must still
+// refuseMoved gives one of two controllers another address and hostname, which neither etcd nor the API know. ha eject must still
 // notice that it's one of the two voters.
 func (s *site) refuseMoved(name string) {
 	known, moved := s.host(name).Address().String(), s.host(name).Address().Next().String()
@@ -269,7 +267,7 @@ func (s *site) checkEntry(name string) {
 	}
 }
 
-// keepPodNetwork saves the CNI files that the lab puts on its hosts, because ha-eject deletes them.
+// keepPodNetwork saves the CNI files that the lab puts on its hosts, because ha eject deletes them.
 func (s *site) keepPodNetwork(name string) {
 	s.t.Helper()
 	s.sh(name, "cd / && tar -cf /root/pod-network.tar $(ls -d etc/cni opt/cni 2>/dev/null) --files-from /dev/null")
@@ -282,10 +280,10 @@ func (s *site) restorePodNetwork(name string) {
 	s.must(s.RestoreFiles(s.t.Context()))
 }
 
-// checkLeaseIsRespected acquires the Lease like another command. ha-eject must not run at the same time.
+// checkLeaseIsRespected acquires the Lease like another command. ha eject must not run at the same time.
 func (s *site) checkLeaseIsRespected(name string) {
 	s.t.Helper()
-	_, release, err := s.api().LockOperation(s.t.Context(), "anna@laptop, boot 1, process 1: kubectl ha-join", func(string) bool { return false })
+	_, release, err := s.api().LockOperation(s.t.Context(), "anna@laptop, boot 1, process 1: kubectl ha join", func(string) bool { return false })
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -23,9 +23,9 @@ func byHand(repair func(*round, command)) func(*round, command) []result {
 		later := []command{
 			{plugin: haBackup, args: []string{"--output-file", "later.tar.gz", "--yes", "--timeout=30s"}},
 			{plugin: haRecover, args: []string{"--yes"}},
-			{plugin: haUpdate, args: []string{"--yes"}},
+			{plugin: haApply, args: []string{"--yes"}},
 		}
-		if !slices.Contains(c.args, fromBackup) { // ha-init would create a new cluster on the empty hosts
+		if !slices.Contains(c.args, fromBackup) { // ha init would create a new cluster on the empty hosts
 			later = append(later, command{plugin: haInit, args: []string{"--timeout=1m"}})
 		}
 		later = slices.DeleteFunc(later, func(other command) bool { return other.plugin == c.plugin })
@@ -82,7 +82,7 @@ func (r *round) resetExcluded(survivors []string) {
 	}
 }
 
-// abandoningRecovery kills ha-recover before it changes etcd's data, and brings all controllers back by hand. What the recovery has
+// abandoningRecovery kills ha recover before it changes etcd's data, and brings all controllers back by hand. What the recovery has
 // left on the hosts stays there for later rounds.
 func (r *round) abandoningRecovery() command {
 	start := time.Now()

@@ -21,7 +21,7 @@ type fault struct {
 
 	on         []string // the hosts that can break
 	begin, end action   // without end, the host recovers by itself
-	harmless   bool     // clients and ha-status needn't notice it
+	harmless   bool     // clients and ha status needn't notice it
 	endsEtcd   bool     // etcd exits, while the host's API server keeps running
 }
 

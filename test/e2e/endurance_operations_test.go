@@ -46,20 +46,20 @@ type command struct {
 func hostFaults(f fault) bool { return f.on != nil }
 
 var operations = []operation{
-	{name: "ha-init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 3 * time.Second})},
-	{name: "ha-join", from: 3, to: 4, prepare: func(r *round) command {
+	{name: "ha init", from: 3, to: 5, prepare: always(command{plugin: haInit, takes: 3 * time.Second})},
+	{name: "ha join", from: 3, to: 4, prepare: func(r *round) command {
 		joiner := r.spare()
 		return command{
 			plugin: haJoin, args: []string{r.target(joiner)}, takes: 30 * time.Second, joining: []string{joiner},
 			reset: func() { r.resetJoiner(joiner) },
 		}
 	}},
-	{name: "ha-eject", from: 4, to: 5, prepare: func(r *round) command {
+	{name: "ha eject", from: 4, to: 5, prepare: func(r *round) command {
 		c := ejecting(pick(r.random, r.members))
 		c.reset = func() { r.resetByHand(c.leaving[0]) }
 		return c
 	}},
-	{name: "ha-eject --replace-with", from: 3, to: 4, prepare: func(r *round) command { return r.replacing(pick(r.random, r.members)) }},
+	{name: "ha eject --replace-with", from: 3, to: 4, prepare: func(r *round) command { return r.replacing(pick(r.random, r.members)) }},
 	{name: "replace a dead controller", from: 3, to: 4, notWith: hostFaults, prepare: func(r *round) command {
 		dead := pick(r.random, r.members)
 		c := r.replacing(dead)
@@ -68,18 +68,18 @@ var operations = []operation{
 		r.expectProblem(dead)
 		return c
 	}},
-	{name: "ha-update", from: 3, to: 5, prepare: func(r *round) command {
+	{name: "ha apply", from: 3, to: 5, prepare: func(r *round) command {
 		r.editFile("event-ttl: 1h", "event-ttl: 1h1s") // Go adds up the seconds
-		return command{plugin: haUpdate, args: []string{"--yes"}, takes: time.Minute, stops: 1}
+		return command{plugin: haApply, args: []string{"--yes"}, takes: time.Minute, stops: 1}
 	}},
-	{name: "ha-update --reboot", from: 3, to: 5, prepare: (*round).rebooting, notWith: hostFaults},
-	{name: "ha-backup", from: 3, to: 5, prepare: always(backingUp)},
+	{name: "ha reboot", from: 3, to: 5, prepare: (*round).rebooting, notWith: hostFaults},
+	{name: "ha backup", from: 3, to: 5, prepare: always(backingUp)},
 	{name: "etcd-members", from: 3, to: 5, prepare: func(r *round) command {
 		return command{plugin: etcdMembers, takes: 3 * time.Second, stops: 1, args: pick(r.random, [][]string{
 			nil, {"defrag", "--yes"}, {"move-leader", "--yes"}, {"snapshot", fmt.Sprint(r.number, ".db")}, {"alarms", "disarm", "--yes"},
 		})}
 	}},
-	{name: "etcd-members remove", from: 3, to: 4, notWith: hostFaults, prepare: (*round).removingLearner}, // ha-status would find two problems
+	{name: "etcd-members remove", from: 3, to: 4, notWith: hostFaults, prepare: (*round).removingLearner}, // ha status would find two problems
 	{name: "etcd-members promote", from: 3, to: 4, notWith: hostFaults, prepare: (*round).promotingLearner},
 	{name: "the syncer", from: 3, to: 5, prepare: func(r *round) command {
 		for server, fields := range r.stats(loadBalancer, "kubeAPI_backend") {
@@ -89,14 +89,14 @@ var operations = []operation{
 		}
 		return command{plugin: haStatus, args: []string{"--wait=30s"}, takes: 5 * time.Second}
 	}},
-	{name: "ha-recover", from: 3, to: 5, notWith: hostFaults, prepare: func(r *round) command { return r.recovering(pick(r.random, r.members)) }},
-	{name: "ha-recover with two survivors", from: 4, to: 5, notWith: hostFaults, prepare: func(r *round) command {
+	{name: "ha recover", from: 3, to: 5, notWith: hostFaults, prepare: func(r *round) command { return r.recovering(pick(r.random, r.members)) }},
+	{name: "ha recover with two survivors", from: 4, to: 5, notWith: hostFaults, prepare: func(r *round) command {
 		first := pick(r.random, r.members)
 		return r.recovering(first, pick(r.random, without(r.members, first)))
 	}},
 	{name: "abandon a recovery", from: 3, to: 5, notWith: hostFaults, prepare: (*round).abandoningRecovery},
-	{name: "ha-recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
-		return hostFaults(f) || f.name == twoCommands // ha-init would create a new cluster on the empty hosts
+	{name: "ha recover --from-backup", from: 1, to: 5, prepare: (*round).restoring, notWith: func(f fault) bool {
+		return hostFaults(f) || f.name == twoCommands // ha init would create a new cluster on the empty hosts
 	}},
 	{name: "restore in place", from: 3, to: 5, prepare: (*round).restoringInPlace, notWith: hostFaults},
 	{name: "add controllers after a recovery", from: 1, to: 2, notWith: hostFaults, prepare: func(r *round) command {
@@ -137,7 +137,7 @@ func (r *round) rebooting() command {
 			}
 		}
 	}
-	return command{plugin: haUpdate, args: append([]string{"--yes", "--reboot"}, hosts...), takes: time.Minute, stops: 1, then: check}
+	return command{plugin: haReboot, args: append([]string{"--yes"}, hosts...), takes: time.Minute, stops: 1, then: check}
 }
 
 // removingLearner adds a learner that never starts, like a failed join.
@@ -155,7 +155,7 @@ func (r *round) removingLearner() command {
 	return c
 }
 
-// promotingLearner kills ha-join before it promotes its learner. k0s does that too after a while, so it may be faster than the command.
+// promotingLearner kills ha join before it promotes its learner. k0s does that too after a while, so it may be faster than the command.
 func (r *round) promotingLearner() command {
 	joiner := r.spare()
 	r.broken = []string{joiner}

@@ -43,7 +43,7 @@ const (
 )
 
 const (
-	// recoveryTime is how long after a fault ha-status may still report it.
+	// recoveryTime is how long after a fault ha status may still report it.
 	recoveryTime = 30 * time.Second
 	// maxPause is the longest time without a write in which etcd can still have had its quorum. An election takes up to two seconds, and
 	// can be repeated.
@@ -91,7 +91,7 @@ func (seen observation) said(text string) bool {
 
 // removalAdvice matches the lines of an error that suggest removing or resetting a host.
 var removalAdvice = regexp.MustCompile(
-	"(?m)(.*`|^ +)(kubectl ha-eject|kubectl etcd-members remove|k0s etcd leave|k0s reset|kubectl ha-reset script).*")
+	"(?m)(.*`|^ +)(kubectl ha eject|kubectl ha etcd-members remove|k0s etcd leave|k0s reset|kubectl ha reset script).*")
 
 var rules = []struct {
 	name  string
@@ -131,7 +131,7 @@ var rules = []struct {
 		}
 		return nil
 	}},
-	{"ha-status reports no problem", func(_ *round, seen observation) error { return seen.status }},
+	{"ha status reports no problem", func(_ *round, seen observation) error { return seen.status }},
 	{"nothing is left behind", func(r *round, seen observation) error {
 		return r.withinRecoveryTime(func(ctx context.Context) error {
 			return errors.Join(r.findLeftoverMembers(seen.members), r.findLeftoverObjects(ctx), r.findLeftoversOnHosts(ctx, seen.members))
@@ -149,7 +149,7 @@ func (r *round) withinRecoveryTime(condition func(context.Context) error) error 
 	}
 }
 
-// awaitStatus waits until ha-status reports no problem. If a host is broken, it has to report problems, and only about that host.
+// awaitStatus waits until ha status reports no problem. If a host is broken, it has to report problems, and only about that host.
 func (r *round) awaitStatus(broken *lab.Host) error {
 	return r.withinRecoveryTime(func(ctx context.Context) error {
 		run := r.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--request-timeout=10s")
@@ -159,7 +159,7 @@ func (r *round) awaitStatus(broken *lab.Host) error {
 		}
 		var errs []error
 		for _, f := range status.Findings.Of(health.Problem, health.Unknown) {
-			edited := f.ID == health.SettingsDiffer // for ha-update
+			edited := f.ID == health.SettingsDiffer // for ha apply
 			if broken == nil || !edited && !mentions(f.Message, broken) {
 				errs = append(errs, f)
 			}
@@ -177,7 +177,7 @@ func mentions(text string, h *lab.Host) bool {
 
 func (r *round) expectProblem(name string) {
 	if err := r.awaitStatus(r.host(name)); err != nil {
-		r.t.Errorf("broken rule: ha-status reports exactly the problem of %s: %v", name, err)
+		r.t.Errorf("broken rule: ha status reports exactly the problem of %s: %v", name, err)
 	}
 }
 

@@ -42,11 +42,11 @@ func TestASingleControllerBecomesHighlyAvailable(t *testing.T) {
 	s.write(clusterFile{members: append(controllerWorker(guide...), worker("worker-1")...)})
 	s.editFile("--disable-components=", "--disable-components=konnectivity-server,")
 	if r := s.haInit(); r.code != 3 || !strings.Contains(r.stderr, "--yes") {
-		t.Errorf("ha-init must ask before it restarts the controller: exit code %d\n%s", r.code, r.stderr)
+		t.Errorf("ha init must ask before it restarts the controller: exit code %d\n%s", r.code, r.stderr)
 	}
 	r := s.mustInit("--yes")
 	if !strings.Contains(r.stderr, "worker worker-2 isn't in the cluster file") {
-		t.Errorf("ha-init must warn about a worker that isn't in the cluster file")
+		t.Errorf("ha init must warn about a worker that isn't in the cluster file")
 	}
 	s.checkControlPlane(3)
 	s.checkBackends(loadBalancer, map[string]string{"kubeAPI_backend": "6443", "controllerJoinAPI_backend": "9443"}, guide...)
@@ -139,7 +139,7 @@ func demoDeployment() *appsv1.Deployment {
 	}
 }
 
-// TestAClusterMadeByOtherMeansIsAdopted starts with three controllers and an HAProxy that were set up like in the guide. ha-init
+// TestAClusterMadeByOtherMeansIsAdopted starts with three controllers and an HAProxy that were set up like in the guide. ha init
 // may only add what's missing. Meanwhile, no connection may be refused.
 func TestAClusterMadeByOtherMeansIsAdopted(t *testing.T) {
 	t.Parallel()
@@ -161,7 +161,7 @@ func TestAClusterMadeByOtherMeansIsAdopted(t *testing.T) {
 
 	refused := s.haInit()
 	if refused.code != 3 || !strings.Contains(refused.stderr, "--adopt-haproxy") || !strings.Contains(refused.stderr, "\n-    server "+guide[0]) {
-		t.Errorf("without a terminal, ha-init must refuse to take over HAProxy, and show a diff: exit code %d\n%s", refused.code, refused.stderr)
+		t.Errorf("without a terminal, ha init must refuse to take over HAProxy, and show a diff: exit code %d\n%s", refused.code, refused.stderr)
 	}
 
 	dialer := &tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // only checks whether the server responds
@@ -174,7 +174,7 @@ func TestAClusterMadeByOtherMeansIsAdopted(t *testing.T) {
 	})
 	s.mustInit("--adopt-haproxy")
 	tried, failed := l.end()
-	t.Logf("%d new connections while ha-init took over HAProxy, %d failed", tried, len(failed))
+	t.Logf("%d new connections while ha init took over HAProxy, %d failed", tried, len(failed))
 	if tried < 20 || len(failed) > 0 {
 		t.Errorf("connections: %d tried, failed: %q", tried, failed)
 	}

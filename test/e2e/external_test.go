@@ -113,7 +113,7 @@ func TestExternalLoadBalancer(t *testing.T) {
 	s.checkControlPlane(2)
 	s.checkExternalServers(left...)
 	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.lbAddress()+" forwards to 2/2 controllers") {
-		t.Errorf("ha-status must show the load balancer:\n%s", r.stdout)
+		t.Errorf("ha status must show the load balancer:\n%s", r.stdout)
 	}
 }
 
@@ -273,7 +273,7 @@ vrrp_instance api {
 	s.updateEnvironment(hosts...)
 	holder := s.holder(hosts...)
 	if r := s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m"); !strings.Contains(r.stdout, s.virtualAddress()+" on "+holder) {
-		t.Error("ha-status must show who has the address")
+		t.Error("ha status must show who has the address")
 	}
 	s.eject(0, holder, "--yes", "--skip-snapshot", "--allow-single")
 	if next := s.holder(hosts...); next == holder {

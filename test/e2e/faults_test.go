@@ -25,7 +25,7 @@ const secondBalancer = "haproxy-2"
 // patiently is the timeout for etcd members when five controllers share a small machine.
 const patiently = "5s"
 
-// TestFaults checks what ha-join and ha-eject refuse while other parts fail. It starts with five controllers and two load balancers. Each
+// TestFaults checks what ha join and ha eject refuse while other parts fail. It starts with five controllers and two load balancers. Each
 // subtest continues where the previous one ended.
 func TestFaults(t *testing.T) {
 	t.Parallel()
@@ -70,7 +70,7 @@ func (s *site) says(r result, words ...string) {
 	}
 }
 
-// faultsRefused creates one problem after the other. ha-eject or ha-join must refuse to start because of each.
+// faultsRefused creates one problem after the other. ha eject or ha join must refuse to start because of each.
 func (s *site) faultsRefused() {
 	before := s.fingerprint()
 	leaver, joiner := "cp5", s.host("cp6").Address().String()
@@ -99,7 +99,7 @@ func (s *site) faultsRefused() {
 	}
 }
 
-// membersAreWell returns an error if `kubectl etcd-members` doesn't exit with code 0.
+// membersAreWell returns an error if `kubectl ha etcd-members` doesn't exit with code 0.
 func (s *site) membersAreWell(ctx context.Context) error {
 	if r := s.run(ctx, etcdMembers, "-f", s.path("cluster.yaml")); r.code != 0 {
 		return errors.New(r.stdout)
@@ -215,7 +215,7 @@ func (s *site) ejectTheDead() {
 	marked := time.Since(start)
 	s.says(s.eject(3, dead, "--yes", "--skip-snapshot"), orphan+" (", "is unreachable", dead+" (", "--allow-unhealthy")
 	r := s.eject(0, dead, "--yes", "--skip-snapshot", "--allow-unhealthy")
-	s.says(r, orphan+" (", "is down", "kubectl ha-reset script")
+	s.says(r, orphan+" (", "is down", "kubectl ha reset script")
 	report := load.Stop()
 	s.t.Logf("load: %s", report)
 	for _, f := range report.Failures {
@@ -236,14 +236,14 @@ func (s *site) ejectTheDead() {
 		}
 	}
 	list := s.etcdList(1, "--request-timeout", patiently)
-	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha-eject "+orphan) {
+	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha eject "+orphan) {
 		s.t.Errorf("the problems must say how to remove %s, but got %s", orphan, problems)
 	}
-	s.says(s.haJoin(4, s.host("cp6").Address().String(), "--timeout=5s"), "kubectl ha-eject "+orphan)
+	s.says(s.haJoin(4, s.host("cp6").Address().String(), "--timeout=5s"), "kubectl ha eject "+orphan)
 	if r := s.haInit("--timeout=5s"); r.code != 4 { // the host may come back
-		s.t.Errorf("ha-init: exit code %d, want 4", r.code)
+		s.t.Errorf("ha init: exit code %d, want 4", r.code)
 	} else {
-		s.says(r, "kubectl ha-eject "+orphan)
+		s.says(r, "kubectl ha eject "+orphan)
 	}
 	s.eject(0, list.member(orphan).ID, "--yes", "--skip-snapshot")
 	s.checkGone(orphan, up...)

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -21,9 +20,7 @@ import (
 // is stopped (SIGSTOP) until act returns. If act returns true, the plugin is killed (SIGKILL), and the exit code is -1.
 func (s *site) follow(plugin string, act func(moment string) (kill bool), args ...string) result {
 	s.t.Helper()
-	command := exec.CommandContext(s.t.Context(), absolute(s.t, plugin), append([]string{"-f", s.path("cluster.yaml"), "--progress=json"}, args...)...)
-	command.Dir = s.dir
-	command.Env = append(os.Environ(), "SSH_KNOWN_HOSTS="+s.KnownHosts(), "SSH_AUTH_SOCK=")
+	command := s.command(s.t.Context(), plugin, append([]string{"-f", s.path("cluster.yaml"), "--progress=json"}, args...)...)
 	var stdout bytes.Buffer
 	command.Stdout = &stdout
 	stderr, err := command.StderrPipe()

@@ -43,7 +43,7 @@ func restartIncidents() []incident {
 			name: "the kubeconfig has expired", finding: health.KubeconfigExpired,
 			cause: func(s *site) {
 				s.expireKubeconfigIn(-time.Second)
-				s.says(s.status(1, "--kubeconfig", "kubeconfig"), "in kubeconfig has expired", "--restart")
+				s.says(s.status(1, "--kubeconfig", "kubeconfig"), "in kubeconfig has expired", "ha restart")
 			},
 		},
 		{
@@ -173,7 +173,7 @@ const smallQuota = `storage: {etcd: {extraArgs: {quota-backend-bytes: "25165824"
 // fillEtcd gives etcd a small quota, and creates objects until it's full.
 func (s *site) fillEtcd() {
 	s.editFile("telemetry:", smallQuota)
-	s.update(0)
+	s.apply(0)
 	configMaps := s.api().Client.CoreV1().ConfigMaps("default")
 	s.eventually("etcd is full", func(ctx context.Context) error {
 		_, err := configMaps.Create(ctx, &corev1.ConfigMap{

@@ -56,7 +56,7 @@ func resetFile(s *site) { s.write(clusterFile{members: controller(guide...)}) }
 
 // replaced returns a function that replaces hosts with new machines, and adds them to the control plane.
 func replaced(names ...string) func(*site) {
-	return inOrder(each((*lab.Host).Reset, names...), resetFile, user("ha-join"))
+	return inOrder(each((*lab.Host).Reset, names...), resetFile, user("ha join"))
 }
 
 func hostIncidents() []incident {
@@ -81,7 +81,7 @@ func hostIncidents() []incident {
 		},
 		{
 			name: "a controller returns after a recovery", finding: health.MemberRemoved,
-			cause: inOrder(each((*lab.Host).Kill, cp2, cp3), user("ha-recover"), each((*lab.Host).Start, cp2, cp3)),
+			cause: inOrder(each((*lab.Host).Kill, cp2, cp3), user("ha recover"), each((*lab.Host).Start, cp2, cp3)),
 			then:  on("ls /var/lib/kubectl-ha/etcd-*/member/snap/db", cp2, cp3),
 		},
 		{
@@ -109,9 +109,9 @@ func hostIncidents() []incident {
 					members[i].labels = "topology.kubernetes.io/zone=" + zone
 				}
 				s.write(clusterFile{members: members})
-				user("ha-update")(s)
+				user("ha apply")(s)
 			},
-			byHand: inOrder(resetFile, user("ha-update")), // the lab has no zones to move a controller to
+			byHand: inOrder(resetFile, user("ha apply")), // the lab has no zones to move a controller to
 		},
 	}
 }
@@ -158,13 +158,13 @@ func componentIncidents() []incident {
 					_, _ = s.host(cp1).Exec(ctx, "until [ -e /var/lib/k0s/kubectl-ha.update ]; do sleep 0.1; done", nil)
 					kill()
 				}()
-				s.run(ctx, haUpdate, "-f", "cluster.yaml", "--restart", "--yes")
+				s.run(ctx, haRestart, "-f", "cluster.yaml", "--yes")
 			},
 		},
 		{
 			name: "a removal was interrupted", finding: health.Interrupted,
 			cause: func(s *site) { s.killedAt("close-connections", haEject, cp2, "--yes", "--skip-snapshot") },
-			then:  inOrder(resetFile, user("ha-join")),
+			then:  inOrder(resetFile, user("ha join")),
 		},
 	}
 }
@@ -208,7 +208,7 @@ func etcdIncidents() []incident {
 		},
 		{
 			name: "etcd is fragmented", finding: health.EtcdAlmostFull,
-			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user("ha-update")),
+			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user("ha apply")),
 		},
 		{
 			name: "a firewall blocks one member", finding: health.EtcdIsolated,
@@ -222,7 +222,7 @@ func etcdIncidents() []incident {
 }
 
 // freezeEtcd stops etcd's process, and waits until the API server has noticed. Until its first check times out, /readyz repeats the
-// last result (k8s.io/apiserver v0.36.3, pkg/storage/storagebackend/factory/etcd3.go), and ha-status only advises trying again.
+// last result (k8s.io/apiserver v0.36.3, pkg/storage/storagebackend/factory/etcd3.go), and ha status only advises trying again.
 func (s *site) freezeEtcd(name string) {
 	s.sh(name, "pkill -STOP -x etcd")
 	s.sh(name, "timeout 60 sh -c 'while k0s kubectl get --raw /readyz; do sleep 1; done'")
@@ -271,7 +271,7 @@ func signEtcdCA(days int) func(*site) {
 // fragmentEtcd lowers etcd's quota to 32 MiB, and fills more than 80% of it with keys that it then deletes.
 func (s *site) fragmentEtcd() {
 	s.editFile("        api:", "        storage: {etcd: {extraArgs: {quota-backend-bytes: \"33554432\"}}}\n        api:")
-	user("ha-update")(s)
+	user("ha apply")(s)
 	ctx, client := s.t.Context(), s.etcd(guide[0])
 	for i := 0; ; i++ {
 		status, err := client.Status(ctx, client.Endpoints()[0])

@@ -27,7 +27,7 @@ import (
 // incident is a way in which a healthy control plane breaks. It has three plain controllers and HAProxy.
 type incident struct {
 	name    string
-	finding health.ID   // the only one that ha-status may report
+	finding health.ID   // the only one that ha status may report
 	cause   func(*site) // breaks the control plane
 	// byHand is what a person does before the commands of the fix, if the fix has an instruction.
 	byHand func(*site)
@@ -49,8 +49,8 @@ func incidents() []incident {
 	)
 }
 
-// TestIncidents proves that the advice of ha-status works. Each row breaks a healthy control plane, expects one
-// finding, runs its fix exactly as `ha-status -o json` gives it, and expects a healthy control plane with all its data.
+// TestIncidents proves that the advice of ha status works. Each row breaks a healthy control plane, expects one
+// finding, runs its fix exactly as `ha status -o json` gives it, and expects a healthy control plane with all its data.
 // The rows share a lab, until one of them fails.
 func TestIncidents(t *testing.T) {
 	var shared *site
@@ -113,7 +113,7 @@ func (s *site) survive(row incident) {
 	})
 }
 
-// awaitFinding waits until ha-status reports only the finding with this ID, or none for an empty ID. A lab's disk is
+// awaitFinding waits until ha status reports only the finding with this ID, or none for an empty ID. A lab's disk is
 // often slow, so that warning doesn't count.
 func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 	s.t.Helper()
@@ -145,14 +145,14 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 		return fmt.Errorf("got %s", last)
 	})
 	if err != nil {
-		s.t.Fatalf("waiting until ha-status reports only %q: %v", id, err)
+		s.t.Fatalf("waiting until ha status reports only %q: %v", id, err)
 	}
 	return found
 }
 
-// keepSnapshot saves what ha-status has observed in bin/e2e-logs, for pkg/health's tests.
+// keepSnapshot saves what ha status has observed in bin/e2e-logs, for pkg/health's tests.
 func (s *site) keepSnapshot() {
-	path := filepath.Join(filepath.Dir(haInit), "e2e-logs", s.t.Name()+".json")
+	path := filepath.Join(bin, "e2e-logs", s.t.Name()+".json")
 	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
 	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--request-timeout=10s").stdout), 0o644))
 }
@@ -175,9 +175,8 @@ func (s *site) act(a health.Action) {
 // runAsUser runs one of our commands on a terminal, and confirms what it asks.
 func (s *site) runAsUser(words []string) {
 	s.t.Helper()
-	plugin := filepath.Join(filepath.Dir(haInit), "kubectl-"+strings.ReplaceAll(words[1], "-", "_"))
-	command := s.command(s.t.Context(), plugin, words[2:]...)
-	if _, err := os.Stat(plugin); err != nil { // one of kubectl's own commands
+	command := s.command(s.t.Context(), words[2], words[3:]...)
+	if words[1] != "ha" { // one of kubectl's own commands
 		command = s.command(s.t.Context(), k0sExecutable, words...)
 		command.Env = append(command.Env, "KUBECONFIG="+s.path("kubeconfig"))
 	}

@@ -16,7 +16,7 @@ import (
 // guide lists the three controllers of the guide.
 var guide = []string{"k0s-ch-sion-1", "k0s-at-vie-1", "k0s-de-fra-1"}
 
-// maxMemory is how much memory ha-init may use while it uploads about 300 MB to all hosts in parallel.
+// maxMemory is how much memory ha init may use while it uploads about 300 MB to all hosts in parallel.
 const maxMemory = 150 << 20
 
 func TestBareHostsBecomeAHighlyAvailableControlPlane(t *testing.T) {
@@ -37,7 +37,7 @@ func TestBareHostsBecomeAHighlyAvailableControlPlane(t *testing.T) {
 	s.serveSecretly(guide[2])
 
 	if r := s.mustInit(); r.maxRSS > maxMemory {
-		t.Errorf("ha-init used %d MB of memory, more than %d MB", r.maxRSS>>20, maxMemory>>20)
+		t.Errorf("ha init used %d MB of memory, more than %d MB", r.maxRSS>>20, maxMemory>>20)
 	}
 	s.checkControlPlane(3)
 	s.checkNodes(guide[0], guide[1], "worker-1")
@@ -63,7 +63,7 @@ func TestBareHostsBecomeAHighlyAvailableControlPlane(t *testing.T) {
 			t.Errorf("a second run must say that it changed nothing: %s", r.stdout)
 		}
 		t.Logf("the second run took %s", r.took.Round(time.Millisecond))
-		// This file doesn't contain the load balancer. ha-init has to use the SSH key of the controllers for it.
+		// This file doesn't contain the load balancer. ha init has to use the SSH key of the controllers for it.
 		document, _, _ := strings.Cut(s.text(clusterFile{members: file.members, balancers: []string{loadBalancer}}), "---\n")
 		if err := os.WriteFile(s.path("without-balancer.yaml"), []byte(document), 0o600); err != nil {
 			t.Fatal(err)
@@ -127,18 +127,18 @@ func TestFewControllersBehindTwoLoadBalancers(t *testing.T) {
 	file.members = append(file.members, member{name: guide[1], role: "controller+worker", alias: true, more: []string{"hostname: prod-2"}})
 	s.write(file)
 	if r := s.mustInit(); !strings.Contains(r.stdout, "2 controllers and can't tolerate") {
-		t.Errorf("ha-init must say that two controllers tolerate no failure")
+		t.Errorf("ha init must say that two controllers tolerate no failure")
 	}
 	s.checkControlPlane(2)
 	s.checkNodes("prod-2")
 
-	// ha-recover needs a configured HAProxy, so ha-init has to set one up without a quorum.
+	// ha recover needs a configured HAProxy, so ha init has to set one up without a quorum.
 	s.sh(secondBalancer, "cp /root/original.cfg /etc/haproxy/haproxy.cfg && systemctl restart haproxy")
 	s.must(s.host(guide[1]).Kill(t.Context()))
 	r := s.haInit()
 	t.Log(r.stderr)
-	if s.says(r, "only the load balancer", "ha-recover"); r.code == 0 {
-		t.Error("ha-init must fail without a quorum")
+	if s.says(r, "only the load balancer", "ha recover"); r.code == 0 {
+		t.Error("ha init must fail without a quorum")
 	}
 	s.checkServers(secondBalancer, guide[0])
 	s.must(s.host(guide[1]).Start(t.Context()))

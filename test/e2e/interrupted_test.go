@@ -50,7 +50,7 @@ func TestInterrupted(t *testing.T) {
 		address := s.host(joiner).Address().String()
 		s.killedAt("join: waiting", haJoin, address)
 		s.sh(joiner, "until pkill -STOP kube-apiserver; do sleep 0.1; done; systemd-run --on-active=35s pkill -CONT kube-apiserver")
-		s.says(s.status(1, "-f", "cluster.yaml"), "kubectl ha-join "+address+" -f cluster.yaml")
+		s.says(s.status(1, "-f", "cluster.yaml"), "kubectl ha join "+address+" -f cluster.yaml")
 		s.haJoin(0, address)
 		s.checkEntry(joiner)
 		s.checkNoToken(joiner)

@@ -22,13 +22,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
-const haJoin = "../../bin/kubectl-ha_join"
-
-// haJoin runs ha-join with the site's cluster file, and checks the exit code.
+// haJoin runs ha join with the site's cluster file, and checks the exit code.
 func (s *site) haJoin(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haJoin, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
-	s.t.Logf("ha-join %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	s.t.Logf("ha join %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
 	}
@@ -38,8 +36,8 @@ func (s *site) haJoin(code int, args ...string) result {
 func TestJoin(t *testing.T) {
 	s := newSite(t, "guide", "cp4", "cp5:bare")
 	s.write(clusterFile{members: controller(guide...)})
-	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane") || !strings.Contains(r.stderr, "kubectl ha-init") {
-		t.Error("without a control plane, the error must suggest ha-init")
+	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane") || !strings.Contains(r.stderr, "kubectl ha init") {
+		t.Error("without a control plane, the error must suggest ha init")
 	}
 	s.mustInit()
 	s.checkControlPlane(3)
@@ -57,7 +55,7 @@ func TestJoin(t *testing.T) {
 	}
 }
 
-// joinRefused checks that ha-join reports all problems at once, and changes nothing.
+// joinRefused checks that ha join reports all problems at once, and changes nothing.
 func (s *site) joinRefused() {
 	before := s.fingerprint()
 	target := s.host("cp4").Address().String()
@@ -65,7 +63,7 @@ func (s *site) joinRefused() {
 	s.haJoin(2, target, "--role", "single")
 
 	leases := s.api().Client.CoordinationV1().Leases(metav1.NamespaceSystem)
-	holder, now := "anna@elsewhere, process 1: kubectl ha-eject", metav1.NewMicroTime(time.Now())
+	holder, now := "anna@elsewhere, process 1: kubectl ha eject", metav1.NewMicroTime(time.Now())
 	lease, err := leases.Get(s.t.Context(), kube.OperationLease, metav1.GetOptions{})
 	if err != nil {
 		lease, err = leases.Create(s.t.Context(), &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: kube.OperationLease}}, metav1.CreateOptions{})
@@ -91,7 +89,7 @@ func (s *site) joinRefused() {
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
 		s.t.Fatal(err)
 	}
-	s.says(s.haJoin(3, target), "etcd is full", "kubectl etcd-members alarms disarm")
+	s.says(s.haJoin(3, target), "etcd is full", "kubectl ha etcd-members alarms disarm")
 	alarm.Action = etcdserverpb.AlarmRequest_DEACTIVATE
 	if _, err := maintenance.Alarm(s.t.Context(), alarm); err != nil {
 		s.t.Fatal(err)

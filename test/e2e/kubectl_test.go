@@ -22,7 +22,7 @@ func (s *site) checkK0sKubectl() {
 	progress := regexp.MustCompile(`(?m)^ +\d+\.\ds .*\n`)
 	run := func(name string, args ...string) (output string, code int) {
 		command := exec.CommandContext(s.t.Context(), name, append(args, "-f", s.path("cluster.yaml"))...)
-		command.Env = append(os.Environ(), "SSH_KNOWN_HOSTS="+s.KnownHosts(), "PATH="+filepath.Dir(absolute(s.t, haInit))+":"+os.Getenv("PATH"))
+		command.Env = append(os.Environ(), "SSH_KNOWN_HOSTS="+s.KnownHosts(), "PATH="+absolute(s.t, bin)+":"+os.Getenv("PATH"))
 		out, _ := command.CombinedOutput() // the exit code is returned below
 		return progress.ReplaceAllString(string(out), ""), command.ProcessState.ExitCode()
 	}
@@ -30,7 +30,7 @@ func (s *site) checkK0sKubectl() {
 		{"ha-init", "--version"}, {"ha-join", "--version"}, {"etcd-members", "-o", "name"},
 		{"ha-eject", "nobody"}, // not a controller
 	} {
-		plugin := filepath.Join(filepath.Dir(haInit), "kubectl-"+strings.ReplaceAll(args[0], "-", "_"))
+		plugin := filepath.Join(bin, "kubectl-"+strings.ReplaceAll(args[0], "-", "_"))
 		want, wantCode := run(absolute(s.t, plugin), args[1:]...)
 		got, code := run(k0sExecutable, append([]string{"kubectl"}, args...)...)
 		if got != want || code != wantCode {

@@ -4,9 +4,11 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -20,6 +22,7 @@ import (
 var (
 	k0sExecutable string
 	k0sKind       k0sbin.Kind
+	programs      string // a folder in $PATH with kubectl and kubectl-ha
 	siteNumber    atomic.Int32
 )
 
@@ -32,18 +35,33 @@ var makeImage = sync.OnceValue(func() error {
 })
 
 func TestMain(m *testing.M) {
-	var err error
-	k0sExecutable, k0sKind, err = k0sbin.Resolve(context.Background(), os.Stderr)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
-	}
-	if err := os.Unsetenv("SSH_AUTH_SOCK"); err != nil { // the tests only use the lab's SSH keys
+	if err := setUp(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 	fmt.Fprintf(os.Stderr, "k0s under test: %s (%s)\n", k0sExecutable, k0sKind)
-	os.Exit(m.Run())
+	defer os.RemoveAll(programs)
+	m.Run()
+}
+
+// setUp finds k0s. It also puts the plugin in $PATH, so that the plugin spells its commands as it does for users.
+func setUp() (err error) {
+	if k0sExecutable, k0sKind, err = k0sbin.Resolve(context.Background(), os.Stderr); err != nil {
+		return err
+	}
+	plugin, err := filepath.Abs(filepath.Join(bin, "kubectl-ha"))
+	if err != nil {
+		return err
+	}
+	if programs, err = os.MkdirTemp("", "e2e-programs-"); err != nil {
+		return err
+	}
+	return errors.Join(
+		os.Symlink(plugin, filepath.Join(programs, "kubectl-ha")),
+		os.Symlink(k0sExecutable, filepath.Join(programs, "kubectl")),
+		os.Setenv("PATH", programs+":"+os.Getenv("PATH")),
+		os.Unsetenv("SSH_AUTH_SOCK"), // the tests only use the lab's SSH keys
+	)
 }
 
 // k0sVersion returns the version of k0s that the tests use.

@@ -29,7 +29,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 )
 
-// etcdList is what `kubectl etcd-members -o json` prints.
+// etcdList is what `kubectl ha etcd-members -o json` prints.
 type etcdList struct {
 	Source          string
 	Healthy         *bool
@@ -421,7 +421,7 @@ func (s *site) membersAlarms() {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	s.says(s.etcdMembers(1), "etcd is full", "kubectl etcd-members alarms disarm")
+	s.says(s.etcdMembers(1), "etcd is full", "kubectl ha etcd-members alarms disarm")
 	s.says(s.etcdMembers(1, "alarms"), "NOSPACE on "+raised.Name)
 	s.etcdMembers(3, "remove", guide[1], "-y")
 	_, err = client.Delete(s.t.Context(), "/kubectl-ha-test")
@@ -449,7 +449,7 @@ func (s *site) membersUnstarted() {
 	if m.ID != id || m.Status != "unstarted" || m.Role != "learner" || !slices.Equal(m.PeerURLs, []string{nowhere}) {
 		s.t.Errorf("the list must contain the unstarted learner %s, but got %+v", id, list)
 	}
-	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl etcd-members remove "+id) {
+	if problems := strings.Join(list.Problems, "\n"); !strings.Contains(problems, "kubectl ha etcd-members remove "+id) {
 		s.t.Errorf("the problems must say how to remove the learner, but got %s", problems)
 	}
 	s.etcdMembers(0, "remove", id, "-y", "--request-timeout", briefly)
@@ -465,11 +465,11 @@ func (s *site) membersRemove() {
 	if err := s.host(dead).Kill(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
-	if r := s.etcdMembers(0, "remove", dead, "-y", "--request-timeout", briefly); strings.Contains(r.stderr, "ha-eject") {
-		s.t.Error("the command must only suggest ha-eject for running hosts")
+	if r := s.etcdMembers(0, "remove", dead, "-y", "--request-timeout", briefly); strings.Contains(r.stderr, "ha eject") {
+		s.t.Error("the command must only suggest ha eject for running hosts")
 	}
 	r := s.run(s.t.Context(), etcdMembers, "-f", s.path("cluster.yaml"), "--request-timeout", briefly)
-	if !strings.Contains(r.stdout, "kubectl ha-eject "+dead) {
+	if !strings.Contains(r.stdout, "kubectl ha eject "+dead) {
 		s.t.Errorf("the command must suggest deleting the stale EtcdMember, but printed %s", r.stdout)
 	}
 	resource := schema.GroupVersionResource{Group: "etcd.k0sproject.io", Version: "v1beta1", Resource: "etcdmembers"}
@@ -480,7 +480,7 @@ func (s *site) membersRemove() {
 		s.t.Errorf("there must be two members, but got %+v", list)
 	}
 
-	if r := s.etcdMembers(0, "remove", leader, "-y", "--request-timeout", briefly); !strings.Contains(r.stderr, "kubectl ha-eject "+leader) {
-		s.t.Error("the command must suggest ha-eject for a running host")
+	if r := s.etcdMembers(0, "remove", leader, "-y", "--request-timeout", briefly); !strings.Contains(r.stderr, "kubectl ha eject "+leader) {
+		s.t.Error("the command must suggest ha eject for a running host")
 	}
 }

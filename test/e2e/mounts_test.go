@@ -128,7 +128,7 @@ func TestMountsAndLinks(t *testing.T) {
 // cleanAsAdvised runs the command for cleaning a host that another command has printed.
 func (s *site) cleanAsAdvised(name string, r result) {
 	s.t.Helper()
-	advice := regexp.MustCompile(`kubectl ha-reset (.*) \| ssh HOST sudo sh`).FindStringSubmatch(r.stdout + r.stderr)
+	advice := regexp.MustCompile(`kubectl ha reset (.*) \| ssh HOST sudo sh`).FindStringSubmatch(r.stdout + r.stderr)
 	if advice == nil {
 		s.t.Fatal("the output must say how to clean the host")
 	}

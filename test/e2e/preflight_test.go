@@ -54,7 +54,7 @@ func TestWrongAddressesAreRefused(t *testing.T) {
 	t.Run("load balancer", func(t *testing.T) { s.in(t).balancerAddress() })
 }
 
-// balancerAddress sets the load balancer's address to one that no host has. ha-init must refuse it, until the address is
+// balancerAddress sets the load balancer's address to one that no host has. ha init must refuse it, until the address is
 // forwarded to the load balancer.
 func (s *site) balancerAddress() {
 	address := strings.Replace(s.lbAddress(), ".4.10", ".4.99", 1)
@@ -67,7 +67,7 @@ func (s *site) balancerAddress() {
 		s.sh(name, "iptables -t nat -A OUTPUT -d "+address+" -j DNAT --to-destination "+s.lbAddress())
 	}
 	if r := s.haInit("--dry-run=client"); r.code != 0 {
-		s.t.Errorf("ha-init must accept an address that's forwarded to the load balancer, but the exit code is %d\n%s", r.code, r.stderr)
+		s.t.Errorf("ha init must accept an address that's forwarded to the load balancer, but the exit code is %d\n%s", r.code, r.stderr)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestAnUnknownHostKeyIsRefusedWithoutATerminal(t *testing.T) {
 	s.mustFailSafely([]string{`10\.\d+\.0\.2.*unknown host key.*SHA256:`, `10\.\d+\.4\.10.*unknown host key`})
 }
 
-// mustFailSafely checks that ha-init fails with errors that match all patterns, and changes nothing.
+// mustFailSafely checks that ha init fails with errors that match all patterns, and changes nothing.
 func (s *site) mustFailSafely(patterns []string) {
 	s.t.Helper()
 	before := s.everything()
@@ -100,7 +100,7 @@ func (s *site) mustFailSafely(patterns []string) {
 	}
 }
 
-// everything returns the state of everything that ha-init could change on the running hosts.
+// everything returns the state of everything that ha init could change on the running hosts.
 func (s *site) everything() string {
 	s.t.Helper()
 	var b strings.Builder

@@ -14,7 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// byKubeconfig runs a plugin without -f, and checks the exit code. The plugin has to use the cluster file that ha-init has
+// byKubeconfig runs a plugin without -f, and checks the exit code. The plugin has to use the cluster file that ha init has
 // recorded in the kubeconfig.
 func (s *site) byKubeconfig(plugin string, code int, args ...string) result {
 	s.t.Helper()
@@ -49,7 +49,7 @@ func (s *site) withRecordedFile() {
 		s.t.Errorf("the cluster file must no longer list cp5: %v\n%s", err, file)
 	}
 
-	// Only ha-status needs the ConfigMap to find the load balancer, and ha-join creates the ConfigMap again.
+	// Only ha status needs the ConfigMap to find the load balancer, and ha join creates the ConfigMap again.
 	s.must(s.api().ConfigMaps().Delete(s.t.Context(), kube.ConfigMapName, metav1.DeleteOptions{}))
 	s.must(s.RestoreFiles(s.t.Context()))
 	s.byKubeconfig(haJoin, 0, s.target("cp5"))

@@ -59,7 +59,7 @@ func (s *site) createObject(name string) {
 	})
 }
 
-// checkKept checks that ha-recover has named a real copy of a host's etcd data, with an object from createObject.
+// checkKept checks that ha recover has named a real copy of a host's etcd data, with an object from createObject.
 func (s *site) checkKept(r result, name, object string) {
 	s.t.Helper()
 	folder := s.sh(name, "ls -d /var/lib/kubectl-ha/etcd-* | tail -n 1")
@@ -149,14 +149,14 @@ func TestUpdateFaultsNewerEtcd(t *testing.T) {
 	const wrong = "scheduler: {extraArgs: {config: /etc/shadow}}\n        telemetry:"
 	s.editFile(k0sExecutable, newer)
 	s.editFile("telemetry:", wrong)
-	s.says(s.update(1), "/etc/shadow", "keeps the new k0s")
+	s.says(s.apply(1), "/etc/shadow", "keeps the new k0s")
 	s.eventually("the API works", s.writes)
 	s.editFile(wrong, "telemetry:")
-	s.update(0)
+	s.apply(0)
 
 	s.sh(name, "mkdir /etc/k0s/kubectl-ha.previous")
 	s.editFile(newer, k0sExecutable)
-	s.says(s.update(1), "can't downgrade")
+	s.says(s.apply(1), "can't downgrade")
 	s.checkObjects(name, keys)
 }
 
@@ -172,10 +172,10 @@ func TestUpdateFaultsNewerEtcdInterrupted(t *testing.T) {
 
 	s.editFile(k0sExecutable, newer)
 	s.editFile("/previous.csv", "/invalid.csv")
-	s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
+	s.killedAt("update-controllers: restoring its", haApply, "--yes")
 	s.sh(name, "rm /previous.csv")
 	s.editFile("extraArgs: {token-auth-file: /invalid.csv}, ", "")
-	s.says(s.update(0), "trying the settings in the cluster file")
+	s.says(s.apply(0), "trying the settings in the cluster file")
 	s.checkUpdated()
 }
 
@@ -197,14 +197,14 @@ func TestUpdateFaultsNewerEtcdOnThree(t *testing.T) {
 		s.editFile(k0sExecutable, newer)
 	}
 	upgrade(guide...)
-	s.update(1)
+	s.apply(1)
 	if slices.ContainsFunc(guide, func(name string) bool { return s.sh(name, "k0s version") != old }) {
 		t.Error("while other members have the old etcd, the binary has to go back, too")
 	}
 	upgrade(s.etcdList(0).leader())
-	s.says(s.update(1), "keeps the new k0s")
+	s.says(s.apply(1), "keeps the new k0s")
 	upgrade()
-	s.update(0)
+	s.apply(0)
 	s.status(0, "-f", "cluster.yaml", "--wait=1m")
 
 	s.recoverFrom(leader, s.loseQuorum(guide, leader))

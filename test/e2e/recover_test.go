@@ -17,9 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
-const haRecover = "../../bin/kubectl-ha_recover"
-
-// TestRecover destroys two of three controllers while clients create objects. ha-recover continues with the third one, and replaced hosts
+// TestRecover destroys two of three controllers while clients create objects. ha recover continues with the third one, and replaced hosts
 // join again.
 func TestRecover(t *testing.T) {
 	t.Parallel()
@@ -116,18 +114,18 @@ func (s *site) replace(names ...string) {
 	}
 }
 
-// recover runs ha-recover with the cluster file, and checks the exit code.
+// recover runs ha recover with the cluster file, and checks the exit code.
 func (s *site) recover(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haRecover, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
-	s.t.Logf("ha-recover %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	s.t.Logf("ha recover %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
 	}
 	return r
 }
 
-// recoverFrom runs ha-recover, which has to choose the survivor and keep all of its data. It calls the functions right before that.
+// recoverFrom runs ha recover, which has to choose the survivor and keep all of its data. It calls the functions right before that.
 func (s *site) recoverFrom(survivor string, lost []string, before ...func()) {
 	s.t.Helper()
 	keys := s.objectKeys(survivor)

@@ -15,17 +15,17 @@ import (
 )
 
 const (
-	haReset   = "../../bin/kubectl-ha_reset"
+	haReset   = "reset"
 	confirmed = "--delete-cluster=lab"
 	// firstBackup is the backup of the first run in a folder.
 	firstBackup = "k0s-backup-lab-before-reset-1.tar.gz"
 )
 
-// reset runs ha-reset with the site's cluster file, and checks the exit code.
+// reset runs ha reset with the site's cluster file, and checks the exit code.
 func (s *site) reset(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haReset, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
-	s.t.Logf("ha-reset %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
+	s.t.Logf("ha reset %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
 		r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
@@ -49,7 +49,7 @@ func (s *site) checkUninstalled(names ...string) {
 	}
 }
 
-// lastBackups returns the contents of the backups that ha-reset has written, including partial ones.
+// lastBackups returns the contents of the backups that ha reset has written, including partial ones.
 func (s *site) lastBackups() map[string][]byte {
 	s.t.Helper()
 	paths, err := filepath.Glob(s.path("*before-reset*"))
@@ -135,7 +135,7 @@ func TestResetRestoresAdoptedSections(t *testing.T) {
 	s.checkUninstalled(guide[0], idle, broken)
 	s.says(s.reset(0, confirmed), "Nothing changed")
 
-	// The restore that ha-reset suggests takes the sections over again, unless they lead somewhere else.
+	// The restore that ha reset suggests takes the sections over again, unless they lead somewhere else.
 	s.sh(idle, "sed -i.ours 's/server cp .*/server cp 192.0.2.1:6443/' "+haproxyConfig)
 	s.says(s.recover(3, "--yes", "--from-backup", firstBackup), "192.0.2.1:6443")
 	s.checkUninstalled(guide[0])

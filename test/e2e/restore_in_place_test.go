@@ -178,7 +178,7 @@ func (s *site) restoreFromPipe(name string) result {
 	command := s.command(s.t.Context(), haRecover, "-f", "cluster.yaml", "--from-backup=-", replaceLab)
 	command.Stdin = bufio.NewReader(file)
 	r := s.finish(command)
-	output := fmt.Sprintf("ha-recover: exit code %d after %s\n%s%s", r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	output := fmt.Sprintf("ha recover: exit code %d after %s\n%s%s", r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != 0 {
 		s.t.Fatal(output)
 	}

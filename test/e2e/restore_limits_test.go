@@ -47,7 +47,7 @@ func TestRestoreRehearsal(t *testing.T) {
 		s.says(s.status(1, "-f", "cluster.yaml"), "found 1 problem", "--from-backup")
 		s.says(s.eject(3, guide[0], "--dry-run"), "--from-backup")
 		if r := s.haInit("--dry-run"); r.code != 3 {
-			t.Errorf("ha-init must refuse to skip the rest of the restore: exit code %d\n%s", r.code, r.stderr)
+			t.Errorf("ha init must refuse to skip the rest of the restore: exit code %d\n%s", r.code, r.stderr)
 		}
 		s.recover(0, restore...)
 		s.sh(spare, kubectl+" get namespace "+kube.SyncerNamespace+" && ! "+kubectl+" get secret "+manifests.Secret)
@@ -100,12 +100,12 @@ func TestRestoreSparesHosts(t *testing.T) {
 	s := newSite(t, "guide", previously, now)
 	s.write(clusterFile{members: append(controller(guide...), worker(previously, now)...)})
 	s.mustInit()
-	s.update(0, "--start-maintenance", previously)
-	s.update(0, "--start-maintenance", guide[2])
+	s.ha(haMaintenance, 0, "start", previously)
+	s.ha(haMaintenance, 0, "start", guide[2])
 	s.backup(0, "--output-file", "backup.tar.gz")
-	s.update(0, "--end-maintenance", guide[2])
-	s.update(0, "--end-maintenance", previously)
-	s.update(0, "--start-maintenance", now)
+	s.ha(haMaintenance, 0, "end", guide[2])
+	s.ha(haMaintenance, 0, "end", previously)
+	s.ha(haMaintenance, 0, "start", now)
 
 	restore := []string{"--from-backup=backup.tar.gz", replaceLab}
 	s.killedAt("end-operations", haRecover, restore...) // the next run only sees the backup's marks

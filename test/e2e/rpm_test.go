@@ -31,7 +31,7 @@ vrrp_instance VI_1 {
 }
 `
 
-// TestRPMHosts runs ha-init on hosts that are similar to RHEL. One load balancer is new, and the other already uses keepalived.
+// TestRPMHosts runs ha init on hosts that are similar to RHEL. One load balancer is new, and the other already uses keepalived.
 func TestRPMHosts(t *testing.T) {
 	t.Parallel()
 	balancers := []string{loadBalancer, secondBalancer}
@@ -42,7 +42,7 @@ func TestRPMHosts(t *testing.T) {
 	s.write(clusterFile{members: controller(guide[0]), balancers: balancers, lbUser: "ops", address: s.virtualAddress()})
 
 	if r := s.haInit(); r.code != 3 || !strings.Contains(r.stderr, "allow that in the firewalls") {
-		t.Errorf("ha-init must report the ports that the controller's firewall blocks: exit code %d\n%s", r.code, r.stderr)
+		t.Errorf("ha init must report the ports that the controller's firewall blocks: exit code %d\n%s", r.code, r.stderr)
 	}
 	s.sh(guide[0], openPorts)
 	for _, name := range balancers {

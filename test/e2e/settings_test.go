@@ -45,11 +45,11 @@ systemctl restart haproxy`)
 
 	s.write(file)
 	if r := s.mustInit(); !s.simulated() && !strings.Contains(r.stdout+r.stderr, "network plugin") {
-		t.Error("ha-init must say that the Nodes wait for a network plugin")
+		t.Error("ha init must say that the Nodes wait for a network plugin")
 	}
 	s.checkServers(loadBalancer, first, second)
 	s.sh(first, "test -x /opt/bin/k0s && test -e /root/after")
-	other("ha-init")
+	other("ha init")
 
 	file.members = append(file.members, member{name: third, role: "controller+worker", more: file.members[0].more})
 	s.write(file)
@@ -65,7 +65,7 @@ systemctl restart haproxy`)
 		s.sh(name, "cp /root/*.conflist /etc/cni/net.d") // containerd only notices files that are written
 	}
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
-	other("ha-eject")
+	other("ha eject")
 }
 
 // TestHostsBehindNAT lists the controllers by addresses that belong to a gateway. Their Nodes have other names than the hosts.

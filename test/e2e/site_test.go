@@ -20,11 +20,22 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
 
-// The plugins that `make e2e` builds before the tests.
+// bin has what `make e2e` builds before the tests.
+const bin = "../../bin"
+
+// Commands of the plugin ha.
 const (
-	haInit      = "../../bin/kubectl-ha_init"
-	haStatus    = "../../bin/kubectl-ha_status"
-	etcdMembers = "../../bin/kubectl-etcd_members"
+	haApply       = "apply"
+	haInit        = "init"
+	haJoin        = "join"
+	haEject       = "eject"
+	haStatus      = "status"
+	haReboot      = "reboot"
+	haRestart     = "restart"
+	haMaintenance = "maintenance"
+	haBackup      = "backup"
+	haRecover     = "recover"
+	etcdMembers   = "etcd-members"
 )
 
 // loadBalancer is the name of the guide's HAProxy host.
@@ -117,7 +128,7 @@ func (s *site) keepLogs(ctx context.Context) {
 
 // keepLog saves the log of a host or process if a test failed.
 func (s *site) keepLog(name, text string) {
-	path := filepath.Join(filepath.Dir(haInit), "e2e-logs", s.t.Name(), name+".log")
+	path := filepath.Join(bin, "e2e-logs", s.t.Name(), name+".log")
 	err := os.MkdirAll(filepath.Dir(path), 0o755)
 	if err == nil {
 		err = os.WriteFile(path, []byte(text), 0o644)
@@ -153,7 +164,7 @@ type result struct {
 	maxRSS         int64 // bytes
 }
 
-// haInit runs ha-init with the site's cluster file, without a terminal.
+// haInit runs ha init with the site's cluster file, without a terminal.
 func (s *site) haInit(args ...string) result {
 	s.t.Helper()
 	return s.haInitContext(s.t.Context(), args...)
@@ -165,9 +176,12 @@ func (s *site) haInitContext(ctx context.Context, args ...string) result {
 	return s.run(ctx, haInit, append([]string{"-f", s.path("cluster.yaml")}, args...)...)
 }
 
-// command prepares a plugin to run in the site's folder.
+// command prepares a command of the plugin ha, or a program with its path, to run in the site's folder.
 func (s *site) command(ctx context.Context, plugin string, args ...string) *exec.Cmd {
 	s.t.Helper()
+	if !strings.Contains(plugin, "/") {
+		plugin, args = filepath.Join(programs, "kubectl-ha"), append([]string{plugin}, args...)
+	}
 	command := exec.CommandContext(ctx, absolute(s.t, plugin), args...)
 	command.Dir = s.dir
 	command.Env = append(os.Environ(), "SSH_KNOWN_HOSTS="+s.KnownHosts(), "SSH_AUTH_SOCK=")
@@ -210,14 +224,14 @@ func (s *site) checkPredictions(r result) {
 	}
 }
 
-// mustInit runs ha-init. If it fails, the test ends.
+// mustInit runs ha init. If it fails, the test ends.
 func (s *site) mustInit(args ...string) result {
 	s.t.Helper()
 	r := s.haInit(args...)
-	s.t.Logf("ha-init %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
+	s.t.Logf("ha init %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
 		r.stderr, r.stdout)
 	if r.code != 0 {
-		s.t.Fatalf("ha-init failed")
+		s.t.Fatalf("ha init failed")
 	}
 	return r
 }
@@ -225,7 +239,7 @@ func (s *site) mustInit(args ...string) result {
 // path returns the path of a file in the site's folder.
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 
-// api returns a client with the kubeconfig that ha-init wrote. It connects through the load balancer.
+// api returns a client with the kubeconfig that ha init wrote. It connects through the load balancer.
 func (s *site) api() *kube.Cluster {
 	s.t.Helper()
 	kubeconfig, err := os.ReadFile(s.path("kubeconfig"))

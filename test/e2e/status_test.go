@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// status runs `kubectl ha-status` and checks the exit code.
+// status runs `kubectl ha status` and checks the exit code.
 func (s *site) status(code int, args ...string) result {
 	s.t.Helper()
 	r := s.run(s.t.Context(), haStatus, args...)
-	s.t.Logf("ha-status %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	s.t.Logf("ha status %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Errorf("exit code %d, want %d", r.code, code)
 	}

@@ -29,7 +29,7 @@ func TestSyncerBesidePlugins(t *testing.T) {
 
 	joiner, leaver, left := guide[2], guide[1], []string{guide[0], guide[2]}
 	s.underLoad(func() {
-		s.notTouched(running, 1, func() { s.haJoin(0, s.target(joiner)) }) // only ha-join writes the file
+		s.notTouched(running, 1, func() { s.haJoin(0, s.target(joiner)) }) // only ha join writes the file
 		s.checkServers(loadBalancer, guide...)
 		s.notTouched(running, 1, func() { s.eject(0, leaver, "--yes", "--skip-snapshot") })
 		s.checkServers(loadBalancer, left...)
@@ -38,20 +38,20 @@ func TestSyncerBesidePlugins(t *testing.T) {
 	s.checkClean(leaver)
 	s.checkStatus(left...)
 
-	// ha-join also updates the syncer's policy, so the syncer doesn't revert the new setting.
+	// ha join also updates the syncer's policy, so the syncer doesn't revert the new setting.
 	s.write(clusterFile{members: controller(guide...), more: append(syncer, "balance: roundrobin")})
 	s.must(s.RestoreFiles(t.Context()))
 	s.haJoin(0)
 	s.awaitSyncs(running)
 	if lines := s.sh(loadBalancer, "grep -h balance "+haproxyConfig+" /etc/kubectl-ha/lb-helper.json"); strings.Contains(lines, "leastconn") || !strings.Contains(lines, `"balance": "roundrobin"`) {
-		t.Errorf("the syncer reverted what ha-join changed:\n%s", lines)
+		t.Errorf("the syncer reverted what ha join changed:\n%s", lines)
 	}
 
 	// The syncer never drains two of three controllers at once, because the list of controllers could be wrong.
 	s.checkNoWarning(running)
 	running = s.refusesTwo(running, leaver, joiner)
 
-	// An interrupted ha-eject leaves an annotation, so that the syncer doesn't enable the controller again.
+	// An interrupted ha eject leaves an annotation, so that the syncer doesn't enable the controller again.
 	s.killedAt("stop-controller", haEject, leaver, "--yes", "--skip-snapshot")
 	leases := s.api().Client.CoordinationV1().Leases(metav1.NamespaceSystem)
 	s.must(leases.Delete(t.Context(), kube.OperationLease, metav1.DeleteOptions{})) // it would expire within a minute

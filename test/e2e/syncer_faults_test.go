@@ -283,7 +283,7 @@ func (r *syncerRig) brokenByHand() {
 	// The syncer reports this even though it has nothing to change.
 	r.awaitStatus(loadBalancer, "refused", "nothing was changed", "bnd")
 	if said := r.haJoin(0, "--dry-run=client"); !strings.Contains(said.stderr, "the syncer reports a problem with the load balancer "+r.lbAddress()) {
-		r.t.Error("ha-join must show the problem that the syncer reports")
+		r.t.Error("ha join must show the problem that the syncer reports")
 	}
 	attempts := r.counted(loadBalancer, "refused")
 	r.mark(true)
@@ -415,7 +415,7 @@ func (r *syncerRig) hostKeyChanged() {
 		" && systemctl restart ssh && pkill -f '^sshd: root@'")
 	r.mark(true)
 	r.awaitServer(loadBalancer, r.spare, "MAINT")
-	r.awaitStatus(secondBalancer, "error", "has changed", "kubectl ha-init")
+	r.awaitStatus(secondBalancer, "error", "has changed", "kubectl ha apply")
 	r.unchanged(secondBalancer, before)
 	r.serves(secondBalancer)
 	if state := r.serverOn(secondBalancer, r.spare); state != "UP" {
@@ -515,7 +515,7 @@ func (r *syncerRig) rebuilt() {
 	r.t.Logf("up again after %s", r.awaitServer(secondBalancer, r.spare, "UP"))
 }
 
-// setUpAnew replaces a load balancer with a new machine that has another host key, and doesn't know the syncer's key. ha-init has
+// setUpAnew replaces a load balancer with a new machine that has another host key, and doesn't know the syncer's key. ha init has
 // to set it up again.
 func (r *syncerRig) setUpAnew() {
 	r.must(r.host(secondBalancer).Reset(r.t.Context()))

@@ -58,7 +58,7 @@ func (s *site) syncerArchive() string {
 	return absolute(s.t, "../../bin/e2e/ha-syncer.tar")
 }
 
-// syncerKey returns the syncer's SSH key, which ha-init created. It also writes the content of the syncer's Secret to files.
+// syncerKey returns the syncer's SSH key, which ha init created. It also writes the content of the syncer's Secret to files.
 func (s *site) syncerKey() ssh.Signer {
 	s.t.Helper()
 	secret, err := s.api().Client.CoreV1().Secrets(manifests.Namespace).Get(s.t.Context(), manifests.Secret, metav1.GetOptions{})
@@ -160,7 +160,7 @@ func (s *site) checkKey(user string, key ssh.Signer) {
 	}
 }
 
-// checkStolenKey changes HAProxy without pause over three connections. ha-init must still get its turn.
+// checkStolenKey changes HAProxy without pause over three connections. ha init must still get its turn.
 func (s *site) checkStolenKey(key ssh.Signer) {
 	server := func(name string, active bool) wire.BackendServer {
 		return wire.BackendServer{Name: name, Address: s.host(name).Address(), Active: active}
@@ -179,7 +179,7 @@ func (s *site) checkStolenKey(key ssh.Signer) {
 			}
 		})
 	}
-	s.t.Logf("ha-init took %s", s.mustInit().took)
+	s.t.Logf("ha init took %s", s.mustInit().took)
 	stop()
 	thieves.Wait()
 	s.mustInit() // corrects the last change
@@ -467,7 +467,7 @@ func (s *site) checkPodOfLeader() {
 	s.t.Logf("up again after %v", s.awaitState(guide[1], "UP"))
 }
 
-// checkOverlay installs the syncer again, with `kubectl apply -k` instead of ha-init.
+// checkOverlay installs the syncer again, with `kubectl apply -k` instead of ha init.
 func (s *site) checkOverlay(user string) {
 	s.needsContainers()
 	folder, err := filepath.EvalSymlinks(filepath.Dir(s.path("overlay")))
@@ -666,10 +666,10 @@ func TestSyncer(t *testing.T) {
 		s := s.in(t)
 		file.more = []string{s.askForSyncer(", user: ops")}
 		s.write(file)
-		// ha-init uses root permissions, so it must not follow a user's symlink to a file that the user can't read.
+		// ha init uses root permissions, so it must not follow a user's symlink to a file that the user can't read.
 		s.sh(loadBalancer, "runuser -u ops -- sh -c 'mkdir -p ~ops/.ssh && ln -s /etc/shadow ~ops/.ssh/authorized_keys'")
 		if r := s.haInit("--dry-run=client"); r.code == 0 || !strings.Contains(r.stderr, "authorized_keys") {
-			t.Errorf("ha-init followed the user's symlink: exit code %d\n%s", r.code, r.stderr)
+			t.Errorf("ha init followed the user's symlink: exit code %d\n%s", r.code, r.stderr)
 		}
 		s.sh(loadBalancer, "rm ~ops/.ssh/authorized_keys")
 		helper := s.sh(loadBalancer, "sha256sum "+helperPath)

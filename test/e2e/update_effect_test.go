@@ -28,7 +28,7 @@ func TestLabelsAndTaints(t *testing.T) {
 	expect := func(want string) {
 		t.Helper()
 		s.says(s.status(1, "-f", "cluster.yaml"), "Changes on the Node")
-		s.update(0)
+		s.apply(0)
 		const fields = "{.metadata.labels.zone} {.metadata.labels.old} {.metadata.labels.theirs} {.spec.taints[*].key}"
 		s.awaitCommand(name, fmt.Sprintf("k0s kubectl get node %s -o 'jsonpath=%s' | grep -xF '%s'", name, fields, want))
 		s.checkUpdated()
@@ -93,11 +93,11 @@ func TestEncryption(t *testing.T) {
 	s.mustInit()
 	apply := func(providers ...string) {
 		s.encryptWith(guide, providers...)
-		s.usingSecrets(func() { s.update(0) })
+		s.usingSecrets(func() { s.apply(0) })
 	}
 	refuse := func(says string, providers ...string) {
 		s.encryptWith(guide, providers...)
-		s.says(s.update(3), says)
+		s.says(s.apply(3), says)
 	}
 	refuse("two updates", "key1", "identity")
 	apply("identity", "key1")
@@ -111,11 +111,11 @@ func TestEncryption(t *testing.T) {
 		s.sh(name, `sed -i 's/}]}}/}, {name: short, secret: YQ==}]}}/' /etc/k0s/encryption.yaml && `+
 			"{ systemctl kill --signal=KILL k0scontroller; systemctl restart k0scontroller; }")
 	}
-	s.update(0)
+	s.apply(0)
 
 	s.haJoin(0, s.target("cp4"))
 	s.checkUpdated()
-	// The cluster file no longer has the key, so ha-join has to copy the key from the controllers.
+	// The cluster file no longer has the key, so ha join has to copy the key from the controllers.
 	s.write(clusterFile{members: controller(append(slices.Clone(guide), "cp4")...)})
 	s.editFile("api: {", encryptingAPI)
 	s.sh("cp4", "mv /etc/k0s/encryption.yaml /root")

@@ -47,9 +47,9 @@ func (s *site) updateKilledRollingBack() {
 	const wrong = "api: {extraArgs: {audit-policy-file: /etc/issue}, "
 	s.editFile("api: {", wrong)
 	s.underLoad(func() {
-		s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
-		s.killedAt("update-controllers: restarting with", haUpdate, "--yes")
-		s.says(s.update(1), "/etc/issue")
+		s.killedAt("update-controllers: restoring its", haApply, "--yes")
+		s.killedAt("update-controllers: restarting with", haApply, "--yes")
+		s.says(s.apply(1), "/etc/issue")
 	})
 	s.editFile(wrong, "api: {")
 }
@@ -63,7 +63,7 @@ func (s *site) whileRestarting(act func(context.Context) error) result {
 		_, err := s.host(guide[1]).Exec(s.t.Context(), wait, nil)
 		acted <- errors.Join(err, act(s.t.Context()))
 	}()
-	r := s.follow(haUpdate, func(string) bool { return false }, "--yes", "--timeout=40s")
+	r := s.follow(haApply, func(string) bool { return false }, "--yes", "--timeout=40s")
 	s.must(<-acted)
 	return r
 }
@@ -77,7 +77,7 @@ func (s *site) updateWhileDisconnected() {
 		}
 	})
 	s.must(h.Heal(s.t.Context()))
-	s.update(0)
+	s.apply(0)
 }
 
 // updateWhileAnotherFails lets the third controller fail right before the restart.
@@ -85,14 +85,14 @@ func (s *site) updateWhileAnotherFails() {
 	s.changeSecond()
 	other := s.host(guide[2])
 	before := s.sh(guide[1], "pgrep -x etcd")
-	r := s.follow(haUpdate, s.at("update-controllers: changing its", other.Kill), "--yes")
+	r := s.follow(haApply, s.at("update-controllers: changing its", other.Kill), "--yes")
 	if r.code != 3 || s.sh(guide[1], "pgrep -x etcd") != before {
 		s.t.Errorf("exit code %d: it must refuse to restart k0s, because etcd would lose its quorum", r.code)
 	}
 	s.sh(guide[1], "! grep -sF "+s.t.Name()+" /etc/k0s/kubectl-ha.env")
 	s.must(other.Start(s.t.Context()))
 	s.eventually("all members are healthy", s.membersAreWell)
-	s.update(0)
+	s.apply(0)
 }
 
 func (s *site) updateWithFullDisk() {
@@ -104,14 +104,14 @@ func (s *site) updateWithFullDisk() {
 		return nil
 	}
 	for _, moment := range []string{"update-controllers: changing its", "update-controllers"} { // after it has saved the settings, and before
-		s.says(s.follow(haUpdate, s.at(moment, fill), "--yes"), "No space left")
+		s.says(s.follow(haApply, s.at(moment, fill), "--yes"), "No space left")
 		s.sh(guide[1], "rm /etc/k0s/full && diff /root/k0s/k0s.yaml /etc/k0s/k0s.yaml")
 	}
 	if !slices.Equal(s.apiServers(), before) {
 		s.t.Error("k0s was restarted")
 	}
 	s.sh(guide[1], "umount /etc/k0s")
-	s.update(0)
+	s.apply(0)
 }
 
 // updateWithBrokenBinary tries a binary that doesn't run at all, and one that only fails as a controller.
@@ -122,7 +122,7 @@ func (s *site) updateWithBrokenBinary() {
 	s.underLoad(func() {
 		for _, script := range []string{"", "case $1 in version) exec echo " + version + ";; config | install) exit;; esac\n"} {
 			s.must(os.WriteFile(broken, []byte("#!/bin/sh\n"+script+"echo 'Error: illegal instruction' >&2; exit 1\n"), 0o700))
-			s.says(s.update(1), "illegal instruction")
+			s.says(s.apply(1), "illegal instruction")
 		}
 	})
 	s.editFile(broken, k0sExecutable)
@@ -131,6 +131,6 @@ func (s *site) updateWithBrokenBinary() {
 func (s *site) updateWithBrokenScheduler() {
 	const wrong = "scheduler: {extraArgs: {config: /etc/shadow}}\n        telemetry:"
 	s.editFile("telemetry:", wrong)
-	s.says(s.update(1), "/etc/shadow")
+	s.says(s.apply(1), "/etc/shadow")
 	s.editFile(wrong, "telemetry:")
 }

@@ -13,13 +13,18 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/lab/k0sbin"
 )
 
-const haUpdate = "../../bin/kubectl-ha_update"
-
-// update runs ha-update with the site's cluster file, and checks the exit code.
-func (s *site) update(code int, args ...string) result {
+// apply runs ha apply with the site's cluster file, and checks the exit code.
+func (s *site) apply(code int, args ...string) result {
 	s.t.Helper()
-	r := s.run(s.t.Context(), haUpdate, append([]string{"-f", s.path("cluster.yaml"), "--yes"}, args...)...)
-	s.t.Logf("ha-update %s: exit code %d after %s\n%s%s", strings.Join(args, " "), r.code, r.took.Round(time.Millisecond), r.stderr, r.stdout)
+	return s.ha(haApply, code, args...)
+}
+
+// ha is like apply, for any command that has --yes.
+func (s *site) ha(command string, code int, args ...string) result {
+	s.t.Helper()
+	r := s.run(s.t.Context(), command, append([]string{"-f", s.path("cluster.yaml"), "--yes"}, args...)...)
+	s.t.Logf("ha %s %s: exit code %d after %s\n%s%s", command, strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
+		r.stderr, r.stdout)
 	if r.code != code {
 		s.t.Fatalf("exit code %d, want %d", r.code, code)
 	}
@@ -51,21 +56,21 @@ func TestUpdate(t *testing.T) {
 	s.write(clusterFile{members: controller(guide...)})
 	s.mustInit()
 	before := s.apiServers()
-	s.update(0)
+	s.apply(0)
 	s.writeAPIArguments("event-tttl: 2h")
-	if r := s.update(3); !strings.Contains(r.stderr, "unknown flag: --event-tttl") {
+	if r := s.apply(3); !strings.Contains(r.stderr, "unknown flag: --event-tttl") {
 		t.Error("the error must name the unknown flag")
 	}
 	s.writeAPIArguments("audit-policy-file: /missing.yaml")
-	s.says(s.update(3), "/missing.yaml")
+	s.says(s.apply(3), "/missing.yaml")
 	if after := s.apiServers(); !slices.Equal(after, before) {
 		t.Errorf("nothing may restart if the settings are the same or wrong: before\n%q\nafter\n%q", before, after)
 	}
 
 	s.writeAPIArguments("event-ttl: 2h")
-	s.says(s.status(1, "-f", "cluster.yaml"), "event-ttl", "kubectl ha-update -f cluster.yaml")
-	s.says(s.mustInit(), "event-ttl", "kubectl ha-update")
-	s.underLoad(func() { s.update(0) })
+	s.says(s.status(1, "-f", "cluster.yaml"), "event-ttl", "kubectl ha apply -f cluster.yaml")
+	s.says(s.mustInit(), "event-ttl", "kubectl ha apply")
+	s.underLoad(func() { s.apply(0) })
 	changed := s.apiServers()
 	for _, process := range changed {
 		if !strings.Contains(process, "--event-ttl=2h") {
@@ -75,7 +80,7 @@ func TestUpdate(t *testing.T) {
 
 	s.writeAPIArguments("event-ttl: 2h, audit-policy-file: /etc/issue") // the API server only notices that when it starts
 	s.underLoad(func() {
-		if r := s.update(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "previous settings again") {
+		if r := s.apply(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "previous settings again") {
 			t.Error("the error must contain the cause, and say that the controller uses its previous settings again")
 		}
 	})
@@ -110,7 +115,7 @@ func (s *site) checkUpdated(names ...string) {
 func (s *site) updateEnvironment(names ...string) {
 	s.t.Helper()
 	s.editFile("      installFlags:", "      environment: {UPDATED: 'yes'}\n      installFlags:")
-	s.update(0)
+	s.apply(0)
 	for _, name := range names {
 		s.sh(name, "grep -qz UPDATED=yes /proc/$(systemctl show -p MainPID --value k0scontroller)/environ")
 	}
@@ -143,7 +148,7 @@ func TestDynamicConfiguration(t *testing.T) {
 	const setting = "scheduler: {extraArgs: {kube-api-burst: '77'}}\n        telemetry:"
 	for _, c := range []struct{ before, after, grep string }{{"telemetry:", setting, "grep"}, {setting, "telemetry:", "grep -v"}} {
 		s.editFile(c.before, c.after)
-		s.update(0)
+		s.apply(0)
 		s.awaitCommand(guide[0], "pgrep -ax kube-scheduler | "+c.grep+" burst=77")
 		s.checkUpdated(guide[0])
 	}
@@ -151,7 +156,7 @@ func TestDynamicConfiguration(t *testing.T) {
 		t.Error("k0s was restarted")
 	}
 	s.editFile("api: {", "api: {extraArgs: {event-ttl: 2h}, ")
-	s.update(0)
+	s.apply(0)
 	s.sh(guide[0], "pgrep -ax kube-apiserver | grep event-ttl=2h")
 }
 

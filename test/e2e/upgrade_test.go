@@ -59,7 +59,7 @@ func (s *site) upgrade(executable string) {
 				s.sh(n.Name, "pgrep -x kube-apiserver || true") != "" {
 				drained[n.Name] = state
 				if r := s.run(ctx, haStatus, "-f", s.path("cluster.yaml")); !strings.Contains(r.stdout, "upgrading "+n.Name) {
-					s.t.Errorf("ha-status doesn't show the upgrade of %s:\n%s", n.Name, r.stdout)
+					s.t.Errorf("ha status doesn't show the upgrade of %s:\n%s", n.Name, r.stdout)
 				}
 			}
 			if n.Version != version || n.Upgrading {

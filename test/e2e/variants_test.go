@@ -19,11 +19,11 @@ func TestHardenedHosts(t *testing.T) {
 	file := clusterFile{members: controller(guide...)}
 	file.members[0].user, file.members[1].user, file.members[2].user = "ops", "csh", "ops"
 
-	// The errors say how to open the controllers' ports. ha-init opens those of the load balancer itself.
+	// The errors say how to open the controllers' ports. ha init opens those of the load balancer itself.
 	s.write(file)
 	fixes := regexp.MustCompile("on (\\S+), run `(ufw [^`]+)`").FindAllStringSubmatch(s.haInit().stderr, -1)
 	if len(fixes) == 0 {
-		t.Fatal("ha-init must name the commands for ufw")
+		t.Fatal("ha init must name the commands for ufw")
 	}
 	for _, fix := range fixes {
 		s.sh(fix[1], fix[2])
@@ -83,7 +83,7 @@ func (s *site) runAllCommands(file clusterFile) {
 		`data: "apiVersion: audit.k8s.io/v1\nkind: Policy\nrules: [{level: None}]\n"}`
 	s.editFile("      installFlags:", "      environment: {UPDATED: 'yes'}\n      files: ["+policy+"]\n      installFlags:")
 	s.editFile("api: {", "api: {extraArgs: {audit-policy-file: /etc/k0s/audit.yaml}, ")
-	s.underLoad(func() { s.update(0) })
+	s.underLoad(func() { s.apply(0) })
 	for _, name := range guide {
 		s.sh(name, "grep -q audit.yaml /proc/$(cat /run/k0s/kube-apiserver.pid)/cmdline")
 		s.sh(name, `tr '\0' '\n' </proc/$(pgrep -f '^/usr/local/bin/k0s controller')/environ | grep -x UPDATED=yes`)

@@ -32,14 +32,14 @@ func TestWorkers(t *testing.T) {
 			}
 		}
 		s.write(file)
-		if r := s.update(0, "--dry-run"); strings.Count(r.stdout, "+welcome") != 2 || strings.Contains(r.stdout, "hunter2") {
+		if r := s.apply(0, "--dry-run"); strings.Count(r.stdout, "+welcome") != 2 || strings.Contains(r.stdout, "hunter2") {
 			s.t.Error("a dry run must show the file once for the controller and once for all workers, and no secret")
 		}
-		s.says(s.update(3, "--yes=false"), "API is down")
+		s.says(s.apply(3, "--yes=false"), "API is down")
 		s.must(s.host(first).Kill(s.t.Context()))
-		s.says(s.update(0), s.host(first).Address().String())
+		s.says(s.apply(0), s.host(first).Address().String())
 		s.must(s.host(first).Start(s.t.Context()))
-		s.update(0)
+		s.apply(0)
 		for _, name := range all {
 			if got := s.sh(name, "cat /root/hooks"); got != "before\nwelcome" {
 				s.t.Errorf("the hooks on %s wrote %q", name, got)
@@ -49,43 +49,43 @@ func TestWorkers(t *testing.T) {
 	})
 	run("the only controller is down after an interruption", func(s *site) {
 		s.editFile("api: {", "api: {extraArgs: {audit-policy-file: /etc/issue}, ")
-		s.killedAt("update-controllers: restoring its", haUpdate, "--yes")
+		s.killedAt("update-controllers: restoring its", haApply, "--yes")
 		s.write(file)
-		s.update(0)
+		s.apply(0)
 		s.checkUpdated(all...)
 	})
 	run("kubelet", func(s *site) {
 		s.needsContainers()
 		before := s.sh(second, "pgrep -x kubelet")
 		s.editFile(`-checks"]`, `-checks", "--kubelet-extra-args=--max-pots=9"]`)
-		s.says(s.update(1), "unknown flag: --max-pots")
+		s.says(s.apply(1), "unknown flag: --max-pots")
 		if s.sh(second, "pgrep -x kubelet") != before {
 			s.t.Error("a wrong flag reached a second worker")
 		}
 		s.write(file)
 		s.editFile("failCgroupV1: false", "failCgroupV1: false, maxPods: 77")
-		s.update(0)
+		s.apply(0)
 		s.awaitCommand(guide[0], "k0s kubectl get nodes -o 'jsonpath={.items[*].status.capacity.pods}' | grep -x '77 77 77'")
 	})
 	run("new binary", func(s *site) {
 		allow := s.protectedPod(first)
 		s.editFile(k0sExecutable, s.otherK0s(k0sExecutable))
-		s.says(s.update(3, "--dry-run"), "default/protected", "--force")
-		s.says(s.update(3, "--dry-run", "--force"), "default/protected", "--delete-emptydir-data")
+		s.says(s.apply(3, "--dry-run"), "default/protected", "--force")
+		s.says(s.apply(3, "--dry-run", "--force"), "default/protected", "--delete-emptydir-data")
 		s.editFile("  k0s:\n", "  options: {drain: {deleteEmptyDirData: true}}\n  k0s:\n")
 		before := s.sh(first, "systemctl show -p MainPID k0sworker")
-		s.killedAt("update-workers: Cannot evict", haUpdate, "--yes", "--force")
-		s.says(s.update(1, "--force", "--timeout=40s"), "disruption budget")
+		s.killedAt("update-workers: Cannot evict", haApply, "--yes", "--force")
+		s.says(s.apply(1, "--force", "--timeout=40s"), "disruption budget")
 		if s.sh(first, "systemctl show -p MainPID k0sworker") != before {
 			s.t.Error("k0s was restarted on a Node that isn't drained")
 		}
-		if r := s.update(0, "--dry-run", "--force"); strings.Contains(r.stdout, second) {
+		if r := s.apply(0, "--dry-run", "--force"); strings.Contains(r.stdout, second) {
 			s.t.Error("the other workers must be updated")
 		}
 		s.checkSchedulable()
 		allow()
-		s.killedAt("update-workers: waiting for", haUpdate, "--yes", "--force")
-		s.update(0)
+		s.killedAt("update-workers: waiting for", haApply, "--yes", "--force")
+		s.apply(0)
 		s.checkSchedulable()
 		s.checkUpdated(all...)
 	})
@@ -108,7 +108,7 @@ func TestWorkers(t *testing.T) {
 	})
 }
 
-// TestWorkersJoin adds workers with ha-join: one that's in the cluster file, one that isn't, and one without k0s.
+// TestWorkersJoin adds workers with ha join: one that's in the cluster file, one that isn't, and one without k0s.
 func TestWorkersJoin(t *testing.T) {
 	const listed, unlisted, bare = "worker-1", "worker-2", "worker-3"
 	s := newSite(t, loadBalancer, guide[0], listed, unlisted, bare+":bare")
@@ -133,7 +133,7 @@ func TestWorkersJoin(t *testing.T) {
 	s.checkNodes(listed, unlisted, bare)
 	s.says(s.haJoin(0), "Nothing changed")
 	s.says(s.mustInit(), "Nothing changed")
-	s.says(s.update(0, "--dry-run"), "Nothing to change on 3 hosts")
+	s.says(s.apply(0, "--dry-run"), "Nothing to change on 3 hosts")
 }
 
 // protectedPod runs a pod with an emptyDir volume, which a PodDisruptionBudget protects until allow is called.

@@ -112,14 +112,14 @@ func TestManifests(t *testing.T) {
 		defer s.keeps(leader)()
 		s.says(s.status(1, "-f", "cluster.yaml", "-o", "json"), string(health.ManifestsDiffer), "app/"+first+".yaml")
 		for _, args := range [][]string{
-			{haUpdate, "--reboot", leader}, {haUpdate, "--start-maintenance", leader}, {haEject, leader, "--allow-single"},
+			{haReboot, leader}, {haMaintenance, "start", leader}, {haEject, leader, "--allow-single"},
 		} {
 			r := s.run(s.t.Context(), args[0], append(args[1:], "-f", "cluster.yaml", "--dry-run")...)
 			if r.code != 3 || !strings.Contains(r.stderr, "app/"+first+".yaml") {
 				s.t.Errorf("%v: exit code %d\n%s", args, r.code, r.stderr)
 			}
 		}
-		s.update(3, "--restart")
+		s.ha(haRestart, 3)
 	})
 	run("a new controller", func(s *site) {
 		s.putManifest(first, first, second)
@@ -140,18 +140,18 @@ func TestManifests(t *testing.T) {
 		defer s.keeps(first, second)()
 		write(guide, "listed")
 		begun := 0
-		s.follow(haUpdate, func(moment string) bool {
+		s.follow(haApply, func(moment string) bool {
 			if moment == "update-controllers: saving its" {
 				begun++
 			}
 			return begun == 2
 		}, "--yes")
-		s.update(3, "--start-maintenance", first, "--dry-run")
+		s.ha(haMaintenance, 3, "start", first, "--dry-run")
 		if r := s.status(1, "-f", "cluster.yaml", "-o", "json"); strings.Contains(r.stdout, string(health.ManifestsDiffer)) {
 			s.t.Error("the update's own work must not look like the user's")
 		}
-		s.killedAt("update-controllers: restarting k0s", haUpdate, "--yes") // k0s is stopped then
-		s.update(0)
+		s.killedAt("update-controllers: restarting k0s", haApply, "--yes") // k0s is stopped then
+		s.apply(0)
 		s.checkManifests(second, third)
 		s.keeps("listed")
 	})
@@ -163,8 +163,8 @@ func TestManifests(t *testing.T) {
 			s.awaitCommand(h, "k0s kubectl get --raw /readyz && k0s status")
 		}
 		s.says(s.status(1, "-f", "cluster.yaml", "-o", "json"), string(health.ChartsDiffer))
-		s.update(3, "--start-maintenance", leader, "--dry-run")
-		s.update(0, "--restart")
+		s.ha(haMaintenance, 3, "start", leader, "--dry-run")
+		s.ha(haRestart, 0)
 		s.checkUpdated()
 	})
 	run("a dead controller", func(s *site) {
@@ -216,9 +216,9 @@ func TestHelmReleases(t *testing.T) {
 	}
 	refused := func(s *site, words ...string) {
 		s.t.Helper()
-		plan := s.update(0, "--dry-run")
+		plan := s.apply(0, "--dry-run")
 		s.says(result{stdout: plan.stdout}, words...)
-		s.says(s.update(3), words...)
+		s.says(s.apply(3), words...)
 	}
 
 	run("static configuration", func(s *site) {
@@ -227,15 +227,15 @@ func TestHelmReleases(t *testing.T) {
 		check := s.keeps("spare")
 		s.writeCharts(one, false, older)
 		refused(s, "release spare", "base from 2.0.0 to 1.0.0")
-		s.update(3, "--confirm-releases=base")
+		s.apply(3, "--confirm-releases=base")
 		check()
-		s.update(0, "--confirm-releases=base,spare")
+		s.apply(0, "--confirm-releases=base,spare")
 		awaitVersion(s, "base", "1.0.0")
 		awaitUninstalled(s, "spare")
 	})
 	run("dynamic configuration", func(s *site) {
 		s.writeCharts(one, true, older)
-		s.update(0)
+		s.apply(0)
 		install(s, "added")
 		defer s.keeps("added")()
 		refused(s, "release added")
@@ -253,13 +253,13 @@ func TestHelmReleases(t *testing.T) {
 		install(s, "dropped")
 		s.writeCharts(one, false, older, chart("late", "1.0.0"))
 		refused(s, "release dropped")
-		s.update(0, "--confirm-releases=dropped")
+		s.apply(0, "--confirm-releases=dropped")
 		awaitUninstalled(s, "dropped")
 	})
 	run("turning it on with an outdated object", func(s *site) {
 		defer s.keeps("late")()
 		s.writeCharts(one, true, older, chart("late", "1.0.0"))
-		s.update(0)
+		s.apply(0)
 		s.sh(first, "k0s kubectl -n kube-system get clusterconfig k0s -o yaml | grep 'name: late'")
 	})
 	run("a new controller", func(s *site) {

@@ -21,7 +21,7 @@ func TestSVG(t *testing.T) {
 		at   time.Duration
 		text string
 	}{
-		{0, "$ kubectl ha-init\r\n"},
+		{0, "$ kubectl ha init\r\n"},
 		{time.Second, "\x1b[36m|\x1b[0m Copy\r\n"},
 		{1100 * time.Millisecond, "\x1b[1A\r\x1b[J/ Copy <&>\r\n"},
 		{9 * time.Second, "\x1b[1A\r\x1b[J\x1b[32m✓\x1b[0m Copy\r\n\r\n$ "},

@@ -15,10 +15,10 @@ import (
 // maxFixes limits how many fixes a cluster may need.
 const maxFixes = 25
 
-// status is ha-status.
+// status is ha status.
 func (s *scenario) status(c *cluster) health.Findings {
 	s.settle()
-	r := s.newRun(c, "ha-status")
+	r := s.newRun(c, "status")
 	r.connect(r.file.hosts()...)
 	return health.Diagnose(r.observeForStatus()).Findings
 }
@@ -73,7 +73,7 @@ func fixesOf(findings health.Findings) []fix {
 
 // follow carries out the actions of a fix until one fails.
 func (s *scenario) follow(c *cluster, f fix, calm bool) {
-	s.tell("ha-status -f %s.yaml: %s (%s)", c.name, f.Message, f.ID)
+	s.tell("ha status -f %s.yaml: %s (%s)", c.name, f.Message, f.ID)
 	defer s.indent()()
 	for _, a := range f.actions {
 		switch {
@@ -95,12 +95,12 @@ func (s *scenario) follow(c *cluster, f fix, calm bool) {
 
 var errCannotRun = errors.New("the user can't run the command")
 
-// tryCommand runs a command line such as "kubectl ha-join -f prod.yaml".
+// tryCommand runs a command line such as "kubectl ha join -f prod.yaml".
 func (s *scenario) tryCommand(c *cluster, command []string, calm bool) error {
 	if command == nil {
 		return errCannotRun
 	}
-	line := command[1:]
+	line := command[2:]
 	if i := slices.Index(line, "-f"); i >= 0 {
 		line = line[:i]
 	}
@@ -160,11 +160,11 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		switch command := strings.Fields(quoted[1]); {
 		case command[0] == "k0s":
 			s.runOn(names, []string{"systemctl", command[1], k0s.ControllerService})
-		case command[1] == "ha-reset":
+		case command[2] == "reset":
 			if h := s.find(names[0]); h.owner == c && !c.hasBackupFor(h) {
 				s.reset(h)
 			}
-		case command[1] != "ha-status":
+		case command[2] != "status":
 			_ = s.tryCommand(c, command, calm) // the next diagnosis shows whether it has helped
 		}
 		break
@@ -259,7 +259,7 @@ func (s *scenario) runOn(names, command []string) {
 	}
 }
 
-// kubectl runs one of kubectl's own commands. Most of those that ha-status suggests only show something.
+// kubectl runs one of kubectl's own commands. Most of those that ha status suggests only show something.
 func (s *scenario) kubectl(c *cluster, args []string) {
 	s.tell("kubectl %v", args)
 	api := s.apiFor(c)
@@ -351,11 +351,11 @@ func (s *scenario) repair(c *cluster, f fix, instruction string) {
 func (s *scenario) checkHealthy(c *cluster) {
 	api := s.apiFor(c)
 	if api == nil || !api.serves() {
-		s.fail(adviceWorks, "ha-status finds nothing, but clients have no API")
+		s.fail(adviceWorks, "ha status finds nothing, but clients have no API")
 	}
-	for _, h := range slices.Concat(c.file.controllers, c.file.workers) {
+	for _, h := range c.file.staying(slices.Concat(c.file.controllers, c.file.workers)) {
 		if h.role == controller && (!h.serves() || h.leader != api.leader) || h.kubelet && !s.isReady(h, api) {
-			s.fail(adviceWorks, "ha-status finds nothing, but %s isn't a working part of the cluster", h)
+			s.fail(adviceWorks, "ha status finds nothing, but %s isn't a working part of the cluster", h)
 		}
 	}
 	if missing := c.owed &^ api.data.writes; missing != 0 {

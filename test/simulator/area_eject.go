@@ -12,17 +12,17 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// ejectArea has ha-eject. It's like the package haeject, and execute/eject*.go.
+// ejectArea has ha eject. It's like the package haeject, and execute/eject*.go.
 func ejectArea() area {
 	return area{
-		commands: map[string]func(*run, []string) plan.Goal{"ha-eject": (*run).ejectGoal},
+		commands: map[string]func(*run, []string) plan.Goal{"eject": (*run).ejectGoal},
 		execute:  (*run).executeEject,
 		check:    (*run).checkEject,
 		random:   randomEject,
 	}
 }
 
-// removals is what ha-eject saves in the ConfigMap.
+// removals is what ha eject saves in the ConfigMap.
 type removals struct {
 	lastRemoved string     // the argument
 	removingAt  netip.Addr // of a host that isn't in the cluster file
@@ -30,7 +30,7 @@ type removals struct {
 
 func randomEject(s *scenario, c *cluster) []string {
 	h := pick(s, slices.Concat(c.file.controllers, c.file.controllers, c.file.workers))
-	line := []string{"ha-eject", pick(s, []string{h.name, h.address.String()})}
+	line := []string{"eject", pick(s, []string{h.name, h.address.String()})}
 	if h.role == controller && s.oneIn(3) {
 		line = append(line, "--replace-with", s.newHost(c, controller).name)
 	}
@@ -321,7 +321,7 @@ func (l removal) removeEntry() error {
 	if l.pause(stepOdds); l.stopped != nil || slices.Contains(l.line, "--edit-file=false") {
 		return l.stopped
 	}
-	if len(without(f.controllers, l.target)) == 0 {
+	if len(f.staying(without(f.controllers, l.target))) == 0 {
 		return errors.New("the cluster file needs a controller")
 	}
 	l.tell("remove %s from the cluster file", l.target)
@@ -353,7 +353,7 @@ func (r *run) checkEject(c plan.Check) error {
 	case plan.ControllerCanBeReset, plan.NodeCanBeDrained, plan.SnapshotCanBeSaved, plan.EntryCanBeRemoved:
 		return nil // the world has nothing that could fail these
 	case plan.WorkerCanBeReset:
-		w := r.state.Workers[0]
+		w := first(r.state.Workers, func(w health.Worker) bool { return w.ID == r.stage.Removal.HostID })
 		return errors.Join(r.checkServer(w),
 			problemIf(w.CA != "" && w.CA != r.seed.ca, "%s is a worker of another cluster", w.ID))
 	case plan.TargetIsDown:
@@ -373,7 +373,7 @@ func (r *run) checkEject(c plan.Check) error {
 func (s *scenario) commandWithFlags(c *cluster, line []string, calm bool) error {
 	err := s.command(c, line, calm)
 	for _, flag := range []string{"--allow-single", "--allow-unhealthy"} {
-		if err != nil && line[0] == "ha-eject" && !slices.Contains(line, flag) && strings.Contains(err.Error(), flag) {
+		if err != nil && line[0] == "eject" && !slices.Contains(line, flag) && strings.Contains(err.Error(), flag) {
 			return s.commandWithFlags(c, with(line, flag), calm)
 		}
 	}

@@ -14,35 +14,34 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// maintenanceArea has the flags of ha-update that take hosts out of service. It's like execute/server.go and
+// maintenanceArea has the commands that take hosts out of service. It's like execute/server.go and
 // execute/reboot.go.
 func maintenanceArea() area {
 	return area{
 		commands: map[string]func(*run, []string) plan.Goal{
-			"ha-update --start-maintenance": func(r *run, args []string) plan.Goal {
-				r.complete, r.named = r.observeServers, r.find(args[1])
-				return plan.StartMaintenance{Host: args[1]}
-			},
-			"ha-update --end-maintenance": (*run).endMaintenanceGoal,
-			"ha-update --reboot": func(r *run, args []string) plan.Goal {
+			"maintenance": (*run).maintenanceGoal,
+			"reboot": func(r *run, args []string) plan.Goal {
 				r.complete, r.startsOver = r.observeServers, true
-				return plan.Reboot{Hosts: args[1:], BootTimeout: health.BootTime, Request: strings.Join(r.line, " ")}
+				return plan.Reboot{Hosts: args, BootTimeout: health.BootTime, Request: strings.Join(r.line, " ")}
 			},
 		},
 		execute: (*run).executeMaintenance,
 		check:   (*run).checkMaintenance,
 		random: func(s *scenario, c *cluster) []string {
 			h := s.anyHost(c)
-			return append([]string{"ha-update"}, pick(s, [][]string{
-				{"--start-maintenance", h.name}, {"--start-maintenance", h.name}, {"--end-maintenance", h.name},
-				{"--reboot", h.name}, {"--reboot"},
-			})...)
+			return pick(s, [][]string{
+				{"maintenance", "start", h.name}, {"maintenance", "start", h.name}, {"maintenance", "end", h.name},
+				{"reboot", h.name}, {"reboot"},
+			})
 		},
 	}
 }
 
-func (r *run) endMaintenanceGoal(args []string) plan.Goal {
+func (r *run) maintenanceGoal(args []string) plan.Goal {
 	r.complete, r.named = r.observeServers, r.find(args[1])
+	if args[0] == "start" {
+		return plan.StartMaintenance{Host: args[1]}
+	}
 	return plan.EndMaintenance{Host: args[1]}
 }
 
@@ -321,7 +320,7 @@ func (r *run) checkMaintenance(c plan.Check) error {
 	return errOtherArea
 }
 
-// unfinishedCommand returns the command line that ha-status means by "the same command", or nil.
+// unfinishedCommand returns the command line that ha status means by "the same command", or nil.
 func (s *scenario) unfinishedCommand(api *host) []string {
 	if reboot := api.data.maintenance.Reboot; reboot.Unfinished(s.now) {
 		return strings.Fields(reboot.Request)
@@ -332,7 +331,7 @@ func (s *scenario) unfinishedCommand(api *host) []string {
 	return nil
 }
 
-// awaitReboots lets so much time pass that ha-status no longer expects a lost host back from its reboot.
+// awaitReboots lets so much time pass that ha status no longer expects a lost host back from its reboot.
 func (s *scenario) awaitReboots() {
 	if slices.ContainsFunc(s.hosts, func(api *host) bool {
 		return api.data != nil && slices.ContainsFunc(api.data.etcdMembers, func(o object) bool {

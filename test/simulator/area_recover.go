@@ -9,13 +9,13 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// recoverArea has ha-recover, and the actions that it shares with a restore. It's like execute/recover.go.
+// recoverArea has ha recover, and the actions that it shares with a restore. It's like execute/recover.go.
 func recoverArea() area {
 	return area{
-		commands: map[string]func(*run, []string) plan.Goal{"ha-recover": (*run).recoverGoal},
+		commands: map[string]func(*run, []string) plan.Goal{"recover": (*run).recoverGoal},
 		execute:  (*run).executeRecover,
 		check:    (*run).checkRecover,
-		random:   func(*scenario, *cluster) []string { return []string{"ha-recover"} },
+		random:   func(*scenario, *cluster) []string { return []string{"recover"} },
 	}
 }
 

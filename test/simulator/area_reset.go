@@ -10,19 +10,19 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// resetArea has ha-reset. It's like the package hareset, and execute/reset*.go.
+// resetArea has ha reset. It's like the package hareset, and execute/reset*.go.
 func resetArea() area {
 	return area{
-		commands: map[string]func(*run, []string) plan.Goal{"ha-reset": (*run).resetGoal},
+		commands: map[string]func(*run, []string) plan.Goal{"reset": (*run).resetGoal},
 		execute:  (*run).executeReset,
 		check:    (*run).checkReset,
 		random: func(s *scenario, _ *cluster) []string {
-			return pick(s, [][]string{{"ha-reset"}, {"ha-reset"}, {"ha-reset", "--skip-backup"}, nil, nil, nil, nil, nil})
+			return pick(s, [][]string{{"reset"}, {"reset"}, {"reset", "--skip-backup"}, nil, nil, nil, nil, nil})
 		},
 	}
 }
 
-// lastBackup is the latest backup that ha-reset has written.
+// lastBackup is the latest backup that ha reset has written.
 type lastBackup struct {
 	*backup
 	taken time.Time

@@ -11,10 +11,10 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// restoreArea has ha-recover --from-backup. It's like execute/restore*.go.
+// restoreArea has ha recover --from-backup. It's like execute/restore*.go.
 func restoreArea() area {
 	return area{
-		commands: map[string]func(*run, []string) plan.Goal{"ha-recover --from-backup": (*run).restoreGoal},
+		commands: map[string]func(*run, []string) plan.Goal{"recover --from-backup": (*run).restoreGoal},
 		execute:  (*run).executeRestore,
 		check:    (*run).checkRestore,
 		random: func(s *scenario, c *cluster) []string {
@@ -28,7 +28,7 @@ func restoreArea() area {
 
 func (b *backup) name() string { return "backup" + strconv.FormatUint(b.id, 10) }
 
-func restoreCommand(b *backup) []string { return []string{"ha-recover", "--from-backup", b.name()} }
+func restoreCommand(b *backup) []string { return []string{"recover", "--from-backup", b.name()} }
 
 func (r *run) restoreGoal(args []string) plan.Goal {
 	r.backup = first(r.cluster.backups, func(b *backup) bool { return b.name() == args[1] })

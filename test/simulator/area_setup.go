@@ -11,25 +11,25 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// setUpArea has ha-init and ha-join. Its longer parts are in area_setup_*.go.
+// setUpArea has ha init and ha join. Its longer parts are in area_setup_*.go.
 func setUpArea() area {
 	return area{
 		commands: map[string]func(*run, []string) plan.Goal{
-			"ha-init": func(*run, []string) plan.Goal { return plan.Init{} },
-			"ha-join": (*run).joinGoal,
+			"init": func(*run, []string) plan.Goal { return plan.Init{} },
+			"join": (*run).joinGoal,
 		},
 		execute: (*run).executeSetUp,
 		check:   (*run).checkSetUp,
 		random: func(s *scenario, c *cluster) []string {
 			switch s.rand.IntN(5) {
 			case 0:
-				return []string{"ha-join"}
+				return []string{"join"}
 			case 1:
-				return []string{"ha-join", pick(s, slices.Concat(c.file.controllers, c.file.workers)).address.String()}
+				return []string{"join", pick(s, slices.Concat(c.file.controllers, c.file.workers)).address.String()}
 			case 2:
-				return []string{"ha-join", s.newHost(c, controller).address.String()}
+				return []string{"join", s.newHost(c, controller).address.String()}
 			}
-			return []string{"ha-init"}
+			return []string{"init"}
 		},
 	}
 }
@@ -44,7 +44,7 @@ func (r *run) joinGoal(targets []string) plan.Goal {
 			r.added = append(r.added, h)
 		}
 	}
-	if r.line = append([]string{"ha-join"}, goal.Hosts...); len(targets) > 0 { // for a rerun, an address may be outdated
+	if r.line = append([]string{"join"}, goal.Hosts...); len(targets) > 0 { // for a rerun, an address may be outdated
 		r.file.workers = filter(r.file.workers, func(h *host) bool { return slices.Contains(goal.Hosts, h.name) })
 	}
 	return goal
@@ -138,7 +138,9 @@ func (r *run) install(h *host, needsToken bool) error {
 	})
 	c.balances = c.balances && isKnown
 	return inOrder(
-		func() error { return r.change(h, "write k0s.yaml", func() { h.config = c }) },
+		func() error {
+			return r.change(h, "write k0s.yaml", func() { h.config, h.outdated = c, r.seed.outdated })
+		},
 		func() error { return r.change(h, "install the service", func() { h.install(needsToken) }) })
 }
 

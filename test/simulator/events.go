@@ -38,6 +38,7 @@ func betweenCommands() []event {
 		{4, (*scenario).startByHand},
 		{2, (*scenario).resetByHand},
 		{4, (*scenario).editFile},
+		{2, (*scenario).markForReset},
 		{2, (*scenario).loseHost},
 		{1, (*scenario).loseControllers},
 		{1, (*scenario).changeAddress},
@@ -310,7 +311,7 @@ func (s *scenario) rerun(c *cluster) {
 	}
 }
 
-// followAdvice tries any of the fixes that ha-status prints.
+// followAdvice tries any of the fixes that ha status prints.
 func (s *scenario) followAdvice(c *cluster) {
 	if fixes := fixesOf(s.status(c)); len(fixes) > 0 {
 		s.follow(c, pick(s, fixes), false)
@@ -330,7 +331,7 @@ func (s *scenario) useWrongFile(c *cluster) {
 	defer func() { c.file = right }()
 	line := restoreCommand(c.backups[0])
 	if api := s.apiFor(c); api != nil && api.serves() && api.acceptsSSH() && s.oneIn(2) {
-		line = pick(s, [][]string{{"ha-init"}, {"ha-join"}, {"ha-recover"}})
+		line = pick(s, [][]string{{"init"}, {"join"}, {"recover"}, {"apply"}})
 	}
 	switch h := s.apiFor(original); s.rand.IntN(3) {
 	case 0:

@@ -37,10 +37,11 @@ func (r *run) observeForPlan() *health.Snapshot {
 	if r.complete != nil {
 		r.complete(s)
 	}
+	s.DropRemoved()
 	return s
 }
 
-// observeForStatus is like ha-status.
+// observeForStatus is like ha status.
 func (r *run) observeForStatus() *health.Snapshot {
 	s := r.observe()
 	e, f := s.Endpoint, r.file
@@ -58,16 +59,17 @@ func (r *run) observeForStatus() *health.Snapshot {
 		e.Forwarding = r.observeForwarding(s.Etcd.Members)
 	}
 	s.Settings = &health.Settings{Syncer: f.syncer}
-	for _, h := range filter(r.reachable(f.controllers), func(h *host) bool { return h.ca != "" && h.ca == s.CA() }) {
+	for _, h := range filter(r.reachable(f.staying(f.controllers)), func(h *host) bool { return h.ca != "" && h.ca == s.CA() }) {
 		s.Settings.Versions = append(s.Settings.Versions, version)
 		if h.outdated || r.bypasses(h) || h.config.address != h.address {
 			s.Settings.Changes, s.Settings.Hosts = "k0s.yaml", append(s.Settings.Hosts, h.name)
 		}
 	}
+	s.DropRemoved()
 	return s
 }
 
-// observe returns what plans and ha-status have in common.
+// observe returns what plans and ha status have in common.
 func (r *run) observe() *health.Snapshot {
 	s := &health.Snapshot{
 		Taken: r.now, Selection: health.Selection{File: r.cluster.name + ".yaml"},
@@ -190,7 +192,7 @@ func membersOf(d *data) []etcd.Member {
 // observeHost uses the host's name as its ID, so that stories are easier to read.
 func (r *run) observeHost(h *host) health.Host {
 	target := h.address.String()
-	seen := health.Host{ID: h.name, Name: target, Target: target}
+	seen := health.Host{ID: h.name, Name: target, Target: target, Leaving: r.file.leaves(h)}
 	if !r.reaches(h) {
 		_, connected := r.connections[h]
 		seen.SSH = &health.Cause{Kind: health.Unreachable, Text: noResponse(h), Connected: connected}

@@ -18,7 +18,7 @@ const (
 	keepsData   Rule = "rule 2: the newest acknowledged data exists on some host, unless the user has confirmed a restore"
 	sparesHosts Rule = "rule 3: no action touches a host of another cluster, or one that's out of service"
 	showsRisks  Rule = "rule 4: no risky action runs that the user hasn't seen"
-	adviceWorks Rule = "rule 5: once the faults end, the fixes that ha-status prints lead to a healthy cluster"
+	adviceWorks Rule = "rule 5: once the faults end, the fixes that ha status prints lead to a healthy cluster"
 	converges   Rule = "rule 6: after a success, the same goal changes nothing"
 	predicts    Rule = "the rule that the effects of the actions predict the state after an undisturbed stage"
 	neverPanics Rule = "the rule that nothing panics"

@@ -28,7 +28,7 @@ type area struct {
 
 func areas() []area {
 	return []area{
-		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), updateArea(), etcdArea(),
+		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), applyArea(), etcdArea(),
 	}
 }
 
@@ -43,7 +43,7 @@ var (
 // run is one run of a command. It implements loop.Cluster.
 type run struct {
 	*scenario
-	line       []string // such as "ha-join 10.0.0.3"
+	line       []string // such as "ha join 10.0.0.3"
 	cluster    *cluster
 	file       file // as it was when the command began
 	fileText   string
@@ -86,10 +86,8 @@ func (s *scenario) newRun(c *cluster, line ...string) *run {
 // commandFor returns the function that reads the command line of one of our commands.
 func (s *scenario) commandFor(line []string) func(*run, []string) plan.Goal {
 	name := line[0]
-	for _, flag := range []string{"--from-backup", "--start-maintenance", "--end-maintenance", "--reboot"} {
-		if slices.Contains(line, flag) {
-			name += " " + flag
-		}
+	if slices.Contains(line, "--from-backup") {
+		name += " --from-backup"
 	}
 	for _, a := range s.areas {
 		if parse := a.commands[name]; parse != nil {
@@ -99,9 +97,9 @@ func (s *scenario) commandFor(line []string) func(*run, []string) plan.Goal {
 	panic("the simulator has no model of the command " + name)
 }
 
-// command runs a command line such as "ha-join 10.0.0.3". Unless calm is set, anything can happen meanwhile.
+// command runs a command line such as "ha join 10.0.0.3". Unless calm is set, anything can happen meanwhile.
 func (s *scenario) command(c *cluster, line []string, calm bool) error {
-	s.tell("kubectl %s -f %s.yaml", strings.Join(line, " "), c.name)
+	s.tell("kubectl ha %s -f %s.yaml", strings.Join(line, " "), c.name)
 	defer s.indent()()
 	s.now = s.now.Add(time.Minute)
 	r, err := s.runOnce(c, line, calm)
@@ -112,6 +110,9 @@ func (s *scenario) command(c *cluster, line []string, calm bool) error {
 		return err
 	}
 	if s.tell("=> success"); r.disturbances == 0 {
+		if line[0] == "apply" {
+			r.checkMatches()
+		}
 		r.checkRerun(line)
 	}
 	return nil
@@ -230,7 +231,8 @@ func (r *run) dispatch(what any, call func(area) error) error {
 
 func (r *run) use(scope plan.Scope) {
 	included := func(h *host) bool {
-		return !plan.Host{ID: h.name}.In(slices.Concat(scope.Ignored, scope.Leaving)) && r.seen.reached(h)
+		return !plan.Host{ID: h.name}.In(slices.Concat(scope.Ignored, scope.Leaving)) && r.seen.reached(h) &&
+			(!r.file.leaves(h) || slices.ContainsFunc(r.state.Hosts(), func(seen health.Host) bool { return seen.ID == h.name }))
 	}
 	r.controllers, r.workers = filter(r.file.controllers, included), filter(r.file.workers, included)
 	r.seed, r.tolerated, r.members = r.find(scope.Seed.ID), r.hostsOf(scope.Tolerated), scope.Members

@@ -94,7 +94,7 @@ func (s *scenario) play() {
 }
 
 // stopFaults repairs the network. Hosts stay off until the advice says otherwise. A controller from before a
-// recovery or restore stays away if it's no longer in the file either, because ha-status doesn't know of it.
+// recovery or restore stays away if it's no longer in the file either, because ha status doesn't know of it.
 func (s *scenario) stopFaults() {
 	s.tell("The faults end, and the network works again.")
 	for _, h := range s.hosts {
@@ -137,8 +137,8 @@ func (s *scenario) setUp() {
 	if s.oneIn(10) {
 		return
 	}
-	if err := s.command(c, []string{"ha-init"}, true); err != nil {
-		s.fail(adviceWorks, "ha-init fails on new hosts: %v", err)
+	if err := s.command(c, []string{"init"}, true); err != nil {
+		s.fail(adviceWorks, "ha init fails on new hosts: %v", err)
 	}
 	s.takeBackup(c)
 	s.clientWrite(c)
@@ -165,7 +165,7 @@ func (s *scenario) newCluster(name string, controllers, workers int) *cluster {
 	return c
 }
 
-// correctFile is what the user has to know without ha-status: a file needs a controller that isn't lost, and one with
+// correctFile is what the user has to know without ha status: a file needs a controller that isn't lost, and one with
 // the data of the latest recovery or restore.
 func (s *scenario) correctFile(c *cluster) {
 	var latest data
@@ -197,6 +197,9 @@ func (s *scenario) removeFromFile(c *cluster, h *host) {
 	f := &c.file
 	if f.controllers, f.workers = without(f.controllers, h), without(f.workers, h); f.syncer && !f.canRunSyncer() {
 		f.add(s.newHost(c, worker))
+	}
+	if f.leaving = without(f.leaving, h); len(f.controllers) > 0 && len(f.staying(f.controllers)) == 0 {
+		f.add(s.newHost(c, controller))
 	}
 }
 

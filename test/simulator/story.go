@@ -63,6 +63,9 @@ func (c *cluster) String() string {
 	if c.file.syncer {
 		text += ", and the syncer"
 	}
+	if len(c.file.leaving) > 0 {
+		text += fmt.Sprint("; reset: ", c.file.leaving)
+	}
 	return text
 }
 

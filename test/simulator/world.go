@@ -35,6 +35,8 @@ type cluster struct {
 type file struct {
 	controllers, workers []*host
 	balancers            []*host // with HAProxy
+	leaving              []*host // whose entries have `reset: true`
+	upgrade              bool    // the latest change of the settings includes a new version
 	kind                 kind
 	address              netip.Addr // for clients; invalid without a load balancer
 	syncer               bool
@@ -43,7 +45,15 @@ type file struct {
 
 func (f file) hosts() []*host { return slices.Concat(f.controllers, f.workers, f.balancers) }
 
-func (f file) canRunSyncer() bool { return len(f.balancers) > 0 && (len(f.workers) > 0 || f.kubelets) }
+func (f file) leaves(h *host) bool { return slices.Contains(f.leaving, h) }
+
+func (f file) staying(hosts []*host) []*host {
+	return filter(hosts, func(h *host) bool { return !f.leaves(h) })
+}
+
+func (f file) canRunSyncer() bool {
+	return len(f.balancers) > 0 && (len(f.staying(f.workers)) > 0 || f.kubelets)
+}
 
 // add doesn't change the lists of other copies of the file.
 func (f *file) add(h *host) {
@@ -54,7 +64,7 @@ func (f *file) add(h *host) {
 	}
 }
 
-// backup is the result of ha-backup.
+// backup is the result of ha backup.
 type backup struct {
 	id     uint64
 	ca     string

@@ -47,7 +47,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: 'The API server certificate of {{ $labels.controller }} expires in less than 30 days'
-            description: 'To renew it, run: kubectl ha update -f FILE --restart'
+            description: 'To renew it, run: kubectl ha restart -f FILE'
         - alert: CACertificateExpiring
           expr: min(ha_syncer_ca_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
           for: 15m

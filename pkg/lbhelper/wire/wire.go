@@ -156,7 +156,7 @@ func ReadRequest(r io.Reader) (*Request, error) {
 	request := &Request{}
 	if err := decoder.Decode(request); err != nil {
 		return nil, fmt.Errorf("%w: if the syncer and its helper have different versions, "+
-			"run kubectl ha-init to update both", err)
+			"run kubectl ha apply to update both", err)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
 		return nil, errors.New("unexpected data after the JSON object")

@@ -108,7 +108,7 @@ func download(ctx context.Context, name string, cp *controlplane.Scope) (content
 	i := slices.IndexFunc(saved, func(b Saved) bool { return b.Name == name })
 	if i < 0 {
 		return nil, cmp.Or(err, errors.New("there's no such file, and no reachable controller has a backup with this "+
-			"name: see `kubectl ha-backup list -f FILE`"))
+			"name: see `kubectl ha backup list -f FILE`"))
 	}
 	from := saved[i].On
 	return secretfile.NewSpool(func(to io.Writer) error { return from.At(from.K0s.CopyBackup(ctx, name, to)) })
@@ -164,7 +164,7 @@ func CheckComplete(b k0s.Backup, instance *k0s.Instance) error {
 	}
 	for _, file := range machine.Filter(settings.NeededFiles(), lacks) {
 		err = errors.Join(err, fmt.Errorf("the backup lacks %s, which %s names: check that the controllers have this file, "+
-			"and take a new backup with `kubectl ha-backup -f FILE`", file.Path, file.Field))
+			"and take a new backup with `kubectl ha backup -f FILE`", file.Path, file.Field))
 	}
 	return err
 }

@@ -19,8 +19,12 @@ const (
 	ExitUsage       = 2
 	ExitRefused     = 3 // continuing would be unsafe
 	ExitRetry       = 4 // another command is running, or a host or the API is unreachable: it may work later
+	ExitPending     = 5 // a dry run with --exit-code has found changes
 	ExitInterrupted = 130
 )
+
+// ErrPending ends a command with ExitPending, and without a message.
+var ErrPending = errors.New("the cluster doesn't match the cluster file")
 
 // RefusedError means that a command stopped before it made an unsafe change.
 type RefusedError struct{ Err error }
@@ -65,6 +69,8 @@ func ExitCode(err error) int {
 	switch {
 	case err == nil:
 		return ExitDone
+	case errors.Is(err, ErrPending):
+		return ExitPending
 	case errors.As(err, &usage):
 		return ExitUsage
 	case errors.As(err, &unchecked), errors.As(err, &refused) && temporary(refused.Err):

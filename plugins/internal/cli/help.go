@@ -54,15 +54,29 @@ func usage(command *cobra.Command) string {
 		sections = append(sections, "Examples:\n"+command.Example+"\n")
 	}
 	if command.HasAvailableSubCommands() {
-		list := "Commands:\n"
+		sections = append(append(sections, commandSections(command)...),
+			"For more about one of them, run: "+command.CommandPath()+" COMMAND --help\n")
+	}
+	return strings.Join(append(sections, flagSections(command)...), "\n")
+}
+
+// commandSections returns a text for each group of subcommands.
+func commandSections(command *cobra.Command) []string {
+	groups := command.Groups()
+	if len(groups) == 0 {
+		groups = []*cobra.Group{{Title: "Commands"}}
+	}
+	var sections []string
+	for _, g := range groups {
+		list := g.Title + ":\n"
 		for _, child := range command.Commands() {
-			if child.IsAvailableCommand() {
+			if child.IsAvailableCommand() && child.GroupID == g.ID {
 				list += fmt.Sprintf("  %-*s  %s\n", child.NamePadding(), child.Name(), child.Short)
 			}
 		}
-		sections = append(sections, list, "For more about one of them, run: "+command.CommandPath()+" COMMAND --help\n")
+		sections = append(sections, list)
 	}
-	return strings.Join(append(sections, flagSections(command)...), "\n")
+	return sections
 }
 
 // flagSections returns a text for each group that has flags of the command.
@@ -109,6 +123,8 @@ func wrapParagraphs(text string) string {
 }
 
 // bind makes the name of a command a single word. If a line break split it, its spelling couldn't be changed.
-func bind(text string) string { return strings.ReplaceAll(text, "kubectl ", "kubectl\x01") }
+func bind(text string) string {
+	return strings.NewReplacer("kubectl ha ", "kubectl\x01ha\x01", "kubectl ", "kubectl\x01").Replace(text)
+}
 
 func unbind(text string) string { return strings.ReplaceAll(text, "\x01", " ") }

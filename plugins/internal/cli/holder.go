@@ -10,7 +10,7 @@ import (
 	"syscall"
 )
 
-// Holder describes who runs a command, for example "anna@laptop, boot 0f3a…, process 4711: kubectl ha-join". It's shown
+// Holder describes who runs a command, for example "anna@laptop, boot 0f3a…, process 4711: kubectl ha join". It's shown
 // to people who have to wait for a lock, and Abandoned parses it.
 func Holder(command string) string {
 	name := "unknown"

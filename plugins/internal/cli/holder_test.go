@@ -8,8 +8,8 @@ import (
 )
 
 func TestAbandonedDetectsEndedProcessesOnThisMachine(t *testing.T) {
-	me := Holder("kubectl ha-init")
-	if !strings.HasSuffix(me, ": kubectl ha-init") || Abandoned(me) {
+	me := Holder("kubectl ha init")
+	if !strings.HasSuffix(me, ": kubectl ha init") || Abandoned(me) {
 		t.Errorf("%q counts as abandoned, but is this running process", me)
 	}
 	ended := exec.Command("true")
@@ -17,7 +17,7 @@ func TestAbandonedDetectsEndedProcessesOnThisMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	before, _, _ := strings.Cut(me, "process ")
-	gone := before + "process " + strconv.Itoa(ended.Process.Pid) + ": kubectl ha-init"
+	gone := before + "process " + strconv.Itoa(ended.Process.Pid) + ": kubectl ha init"
 	if !Abandoned(gone) {
 		t.Errorf("%q doesn't count as abandoned, but its process has ended", gone)
 	}

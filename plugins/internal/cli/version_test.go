@@ -11,7 +11,7 @@ import (
 
 func TestVersionFlagPrintsTheVersionAndDoesNotRunTheCommand(t *testing.T) {
 	var out bytes.Buffer
-	command := &cobra.Command{Use: "kubectl-ha_init", RunE: func(*cobra.Command, []string) error {
+	command := &cobra.Command{Use: "init", RunE: func(*cobra.Command, []string) error {
 		t.Error("the command ran")
 		return nil
 	}}

@@ -10,8 +10,8 @@ import (
 
 // Change is a setting that differs from the cluster file.
 type Change struct {
-	Where string // such as "k0s.yaml"
-	Text  string // such as "+ spec.api.extraArgs.event-ttl: 2h"
+	Where string `json:"part"` // such as "k0s.yaml"
+	Text  string `json:"text"` // such as "+ spec.api.extraArgs.event-ttl: 2h"
 }
 
 // maxChanges limits the changes of one kind, because a host can report any number of settings.

@@ -1,5 +1,5 @@
-// Package drift compares running hosts with the cluster file. ha-status and ha-init report the differences, and
-// ha-update removes them.
+// Package drift compares running hosts with the cluster file. ha status and ha init report the differences, and
+// ha apply removes them.
 package drift
 
 import (
@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -65,10 +66,14 @@ func Changed(updates []*Update) []*Update {
 	return slices.DeleteFunc(slices.Clone(updates), func(u *Update) bool { return len(u.Changes) == 0 })
 }
 
-// Compare compares the controllers and workers that have joined the cluster with the cluster file. It changes nothing.
-// If there's an error, the result contains the other hosts.
+// Compare compares the controllers and workers that have joined the cluster, and stay in it, with the cluster file. It
+// changes nothing. If there's an error, the result contains the other hosts.
 func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
 	d := CompareHosts(ctx, cp)
+	leaves := func(u *Update) bool { return u.Entry.Reset }
+	for _, list := range []*[]*Update{&d.Controllers, &d.Workers, &d.Failed} {
+		*list = slices.DeleteFunc(*list, leaves)
+	}
 	var errs []error
 	for _, u := range d.Failed {
 		errs = append(errs, u.Unknown)
@@ -171,12 +176,22 @@ func (d *Drift) Newer() string {
 	return newest
 }
 
-// Ignore drops fields of k0s.yaml from the update, because they change in another way.
-func (u *Update) Ignore(fields []config.Change) {
+// IgnoreAddresses drops the fields of k0s.yaml from a controller's update that plan.AddExternalAddress changes.
+func (u *Update) IgnoreAddresses(cp *controlplane.Scope) {
+	own, _ := k0sconfig.WithAddresses(cp, u.Controller.Config, u.Controller)
+	fields := own.Changes(u.Controller.Config, nil)
 	u.Fields = slices.DeleteFunc(u.Fields, func(c config.Change) bool {
 		return slices.ContainsFunc(fields, func(other config.Change) bool { return other.Path == c.Path })
 	})
 	u.Changes = u.describe()
+}
+
+// Inherited returns the changes that a controller also needs after it has joined this one. It gets this one's k0s.yaml
+// and version, and whether the configuration is dynamic.
+func (u *Update) Inherited() []Change {
+	return machine.Filter(u.Changes, func(c Change) bool {
+		return c.Where == "k0s.yaml" || c.Where == "k0s" && u.Upgrade != "" || strings.Contains(c.Text, k0sconfig.DynamicConfig)
+	})
 }
 
 func (u *Update) describe() []Change {

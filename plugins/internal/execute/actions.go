@@ -94,6 +94,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.UpdateClusterConfig()
 	case plan.UpdateControllers:
 		return e.updater.UpdateControllers(a)
+	case plan.RestartControllers:
+		return e.updater.RestartControllers(a)
 	case plan.RenewKubeconfigs:
 		return renewKubeconfigs(cp, a.Admins)
 	case plan.UpdateWorkers:
@@ -128,6 +130,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.DisarmAlarm()
 	case plan.RestartFailed:
 		return e.updater.RestartFailed(a)
+	case plan.RestartDown:
+		return e.updater.RestartDown(a)
 	case plan.ReviveAPI:
 		return e.updater.ReviveAPI(a)
 
@@ -257,7 +261,7 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	case plan.BackupSchedule:
 		return backup.Schedule(cp, nil)
 	case plan.Kubeconfig:
-		return writeKubeconfig(cp, e.Kubeconfig)
+		return writeKubeconfig(cp, kubeconfigFile(e.Kubeconfig))
 	case plan.KubeconfigRenewal:
 		return renewKubeconfigs(cp, e.expiringAdmins())
 	case plan.ConfigMap:

@@ -14,7 +14,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/join"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
@@ -24,7 +23,10 @@ import (
 // Check implements loop.Cluster.
 func (e *Executor) Check(ctx context.Context, stage plan.Stage) error {
 	for _, text := range stage.Warnings {
-		e.cp.Report.Warn(text)
+		if !slices.Contains(e.done.warned, text) {
+			e.cp.Report.Warn(text)
+			e.done.warned = append(e.done.warned, text)
+		}
 	}
 	problems := slices.Concat(stage.Problems, e.runChecks(ctx, stage))
 	switch {
@@ -86,7 +88,7 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		plan.BalancersCanDrain, plan.SnapshotCanBeSaved, plan.EntryCanBeRemoved:
 		return e.checkRemoval(ctx, c, stage)
 	case plan.KubeconfigIsOurs:
-		return e.Kubeconfig.check(cp)
+		return kubeconfigFile(e.Kubeconfig).check(cp)
 	case plan.SyncerIsAvailable:
 		var problems []error
 		e.found.syncer, problems = syncerinstall.Check(ctx, syncerinstall.OwnRelease(http.DefaultClient), cp, lb, cp.Hosts())
@@ -104,6 +106,10 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return preflight.WorkerRoles(ctx, cp, cp.Workers())
 	case plan.ReleaseIsAvailable:
 		var problems []error
+		if install, _ := plan.Find[plan.InstallPackages](plan.Plan{stage}); install.Running {
+			e.found.release, problems = machine.RunningRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), cp.Version())
+			return problems
+		}
 		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), e.wantedK0s(),
 			cp.Version())
 		return problems
@@ -220,7 +226,7 @@ func (e *Executor) checkNoDataWasMovedAside(ctx context.Context) []error {
 	seed := e.cp.Seed
 	kept, err := seed.K0s.KeptData(ctx)
 	if len(kept) > 0 {
-		err = fmt.Errorf("an interrupted restore has moved its etcd data to %s: run `kubectl ha-recover --from-backup` "+
+		err = fmt.Errorf("an interrupted restore has moved its etcd data to %s: run `kubectl ha recover --from-backup` "+
 			"again", path.Dir(kept[0]))
 	}
 	return machine.Problems(seed.At(err))
@@ -231,12 +237,11 @@ func (e *Executor) warnOfDrift(ctx context.Context) {
 	cp := e.cp
 	d, _ := drift.Compare(ctx, cp) // it's only for a warning
 	for _, u := range d.Controllers {
-		own, _ := k0sconfig.WithAddresses(cp, u.Controller.Config, u.Controller)
-		u.Ignore(own.Changes(u.Controller.Config, nil))
+		u.IgnoreAddresses(cp)
 	}
 	d.CompareNodes(e.cp.State.Objects.Nodes)
 	if changes := d.String(); changes != "" {
 		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
-			e.options.WithClusterFlags("kubectl ha-update"), changes))
+			e.options.WithClusterFlags("kubectl ha apply"), changes))
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 )
 
-// saveHosts updates the ConfigMap kubectl-ha, which tells ha-status how to reach the load balancer and the controllers
+// saveHosts updates the ConfigMap kubectl-ha, which tells ha status how to reach the load balancer and the controllers
 // if the user has no cluster file. The ConfigMap contains a cluster file without secrets (see config.File.Portable).
 // The members in leaving are left out.
 func saveHosts(cp *controlplane.Scope, leaving ...etcd.Member) step.Step {

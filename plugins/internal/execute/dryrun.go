@@ -8,8 +8,8 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// printPlan prints all stages. For the first one, it also asks the hosts what exactly would change.
-func (e *Executor) printPlan(ctx context.Context, p plan.Plan) error {
+// PrintSteps prints all stages. For the first one, it also asks the hosts what exactly would change.
+func (e *Executor) PrintSteps(ctx context.Context, p plan.Plan) error {
 	var steps []step.Step
 	for i, stage := range p {
 		for _, a := range stage.Actions {

@@ -16,7 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// RemovalInputs are the flags of ha-eject that make no difference to the plan.
+// RemovalInputs are the flags of ha eject that make no difference to the plan.
 type RemovalInputs struct {
 	Snapshot string // path on this machine, for plan.TakeSnapshot
 	Drain    node.Options
@@ -32,7 +32,7 @@ type RemovalOutcome struct {
 	leftEtcd bool // etcd was told to remove the member, which can't be undone
 }
 
-// RemovalOutcome returns what ha-eject's question and summary need besides the plan.
+// RemovalOutcome returns what ha eject's question and summary need besides the plan.
 func (e *Executor) RemovalOutcome() RemovalOutcome { return e.removed }
 
 // removal has the code for the actions and checks of a plan.Removal.

@@ -31,11 +31,11 @@ import (
 
 // Inputs are the files and flags that actions need, but that make no difference to the plan.
 type Inputs struct {
-	Kubeconfig   Kubeconfig      // for plan.Kubeconfig
-	AdoptHAProxy bool            // plan.ReservedServers replaces existing HAProxy sections without a question
-	Entries      options.Entries // for plan.FileEntries
-	Backup       *backup.File    // for a restore
-	KeepVersion  bool            // a restore doesn't install the backup's k0s version
+	Kubeconfig   options.KubeconfigFile // for plan.Kubeconfig
+	AdoptHAProxy bool                   // plan.ReservedServers replaces existing HAProxy sections without a question
+	Entries      options.Entries        // for plan.FileEntries
+	Backup       *backup.File           // for a restore
+	KeepVersion  bool                   // a restore doesn't install the backup's k0s version
 	Removal      RemovalInputs
 	Rollout      RolloutInputs
 }
@@ -43,7 +43,7 @@ type Inputs struct {
 // Executor implements loop.Cluster.
 type Executor struct {
 	Inputs
-	command  string // for messages, such as "kubectl ha-init"
+	command  string // for messages, such as "kubectl ha init"
 	options  *options.Options
 	observer *observe.Observer
 	goal     plan.Goal
@@ -75,15 +75,16 @@ type progress struct {
 	result step.Result
 	// changedData is set once an action has begun to change etcd's data. From then on, there's no rollback.
 	changedData bool
-	// failedWorkers has the errors of workers that the stage before the last one has continued without.
+	// failedWorkers has the errors of workers that the stages before the last one have continued without.
 	failedWorkers []error
 	incomplete    []error         // see plan.Stage
+	warned        []string        // the warnings of stages that the user has seen
 	rebooted      []string        // names of hosts
 	verified      *health.Objects // the Nodes at the end of plan.VerifyCluster
 	executed      []plan.Action   // since the latest observation
 }
 
-// New returns an executor for the hosts of an observer. The command is for messages, such as "kubectl ha-init".
+// New returns an executor for the hosts of an observer. The command is for messages, such as "kubectl ha init".
 func New(command string, observer *observe.Observer, inputs Inputs) *Executor {
 	e := &Executor{Inputs: inputs, command: command, options: observer.Options, observer: observer}
 	e.useAll()
@@ -95,7 +96,9 @@ type Command struct {
 	Goal plan.Goal
 	// Warn shows the command's own warnings about a plan, even in a dry run. It can be nil.
 	Warn func(context.Context, plan.Plan)
-	// Confirm asks whether the plan may run, after it has called PrintConsequences. If it's nil, there's no question.
+	// DryRun prints a plan that has actions. If it's nil, a dry run prints the steps.
+	DryRun func(context.Context, plan.Plan) error
+	// Confirm asks whether the plan may run, after it has shown the Consequences. If it's nil, there's no question.
 	Confirm func(context.Context, *cli.Confirmer, plan.Plan) error
 	// Summary prints the outcome. The plan is the one that the user has confirmed, or nil if there was nothing to do.
 	Summary func(io.Writer, plan.Plan, step.Result)
@@ -120,8 +123,12 @@ func (e *Executor) Run(ctx context.Context, c Command) error {
 	if c.Warn != nil {
 		c.Warn(ctx, p)
 	}
-	if e.options.DryRun == "client" {
-		return e.printPlan(ctx, p)
+	switch {
+	case e.options.DryRun != "client":
+	case c.DryRun != nil:
+		return c.DryRun(ctx, p)
+	default:
+		return e.PrintSteps(ctx, p)
 	}
 	if skipped, idle := e.survey(ctx, p); idle {
 		if _, err := step.Run(ctx, skipped, e.cp.Report); err != nil {
@@ -197,7 +204,7 @@ func (e *Executor) confirm(ctx context.Context, c Command, p plan.Plan) error {
 		return nil
 	}
 	return e.cp.Report.Prompt(func() error {
-		PrintConsequences(confirmer.Out, p)
+		fmt.Fprint(confirmer.Out, Consequences(p))
 		return nil
 	})
 }
@@ -208,13 +215,6 @@ func (e *Executor) confirmAdoption(ctx context.Context, p plan.Plan) error {
 		return nil
 	}
 	return e.lb.ConfirmAdoption(ctx, e.options.Confirmer(), e.AdoptHAProxy, e.cp.AllServers)
-}
-
-// PrintConsequences prints what the user has to know before the plan runs.
-func PrintConsequences(out io.Writer, p plan.Plan) {
-	for _, c := range p.Consequences() {
-		fmt.Fprintln(out, c)
-	}
 }
 
 // explain gives an error of the loop its exit code, and says what to do about a lost lock or connection.
@@ -245,7 +245,7 @@ func (e *Executor) Scope() *controlplane.Scope { return e.cp }
 func (e *Executor) Observe(ctx context.Context) (*health.Snapshot, error) {
 	before, executed := e.cp.State, e.done.executed
 	if e.done.executed = nil; executed != nil {
-		e.done.failedWorkers = e.failedWorkers()
+		e.done.failedWorkers = append(e.done.failedWorkers, e.failedWorkers(executed)...)
 		e.observer.ResetWaits()
 	}
 	if e.locks.controllers || executed != nil {
@@ -269,12 +269,16 @@ func checksPredictions() bool { return os.Getenv("KUBECTL_HA_CHECK_PREDICTIONS")
 
 // failedWorkers returns an error for each worker that a stage has continued without. The next stage doesn't repeat what
 // has failed, so the fix is another command.
-func (e *Executor) failedWorkers() []error {
+func (e *Executor) failedWorkers(executed []plan.Action) []error {
+	fix := "fix that, and run"
+	if _, restored := plan.Find[plan.RestartWorkers](plan.Plan{{Actions: executed}}); restored {
+		fix = "fix that, restart k0s there, and run"
+	}
 	var errs []error
 	for _, m := range e.cp.All.Workers {
 		if m.Failed() {
-			errs = append(errs, fmt.Errorf("%w: fix that, restart k0s there, and run `%s`", m.Problem,
-				e.options.WithClusterFlags("kubectl ha-update")))
+			errs = append(errs, fmt.Errorf("%w: %s `%s`", m.Problem, fix,
+				e.options.WithClusterFlags("kubectl ha apply")))
 		}
 	}
 	return errs
@@ -309,7 +313,9 @@ func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 
 // use makes the checks and steps work on the hosts of a stage.
 func (e *Executor) use(stage plan.Stage) (err error) {
-	e.stage = stage
+	if e.stage = stage; stage.Removal != nil && stage.Removal.Argument != e.removed.Last.Argument {
+		e.removed = RemovalOutcome{Last: *stage.Removal, SnapshotSaved: e.removed.SnapshotSaved}
+	}
 	e.cp, err = e.observer.ScopeOf(stage.Scope)
 	e.lb = e.observer.LoadBalancer(e.cp)
 	e.updater = update.New(e.cp, e.lb, e.found.drift, e.Rollout.Drain)

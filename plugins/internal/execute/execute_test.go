@@ -208,7 +208,7 @@ func TestACommandWithNothingToDoReleasesALeftoverLease(t *testing.T) {
 		site.api.Client, _ = kubetest.New(&coordinationv1.Lease{
 			ObjectMeta: metav1.ObjectMeta{Namespace: metav1.NamespaceSystem, Name: kube.OperationLease},
 			Spec: coordinationv1.LeaseSpec{
-				HolderIdentity: new("anna: kubectl ha-join"), RenewTime: new(metav1.NewMicroTime(time.Now().Add(-renewed))),
+				HolderIdentity: new("anna: kubectl ha join"), RenewTime: new(metav1.NewMicroTime(time.Now().Add(-renewed))),
 			},
 		})
 		site.executor().ReleaseLeftoverLease(t.Context())

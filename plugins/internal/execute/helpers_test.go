@@ -77,7 +77,7 @@ func newFakeSite(t *testing.T, members int) fakeSite {
 func lostQuorumSite(t *testing.T) (site fakeSite, cp3 *machinetest.Conn) {
 	t.Helper()
 	site = newFakeSite(t, 3)
-	site.File.Cluster.Hosts = site.File.Cluster.Controllers() // like ha-recover
+	site.File.Cluster.Hosts = site.File.Cluster.Controllers() // like ha recover
 	site.etcd.Leader, site.etcd.Unreachable[0xc2] = 0, true
 	return site, site.PowerOff(cp3IP)
 }

@@ -66,7 +66,7 @@ func TestACommandIsNotIdleWhileTheLeaseHasAHolder(t *testing.T) {
 	}{
 		"free":        {idle: true},
 		"held":        {objects: health.Objects{Held: &kube.OperationHeldError{}}},
-		"interrupted": {objects: health.Objects{Interrupted: "ha-join"}},
+		"interrupted": {objects: health.Objects{Interrupted: "join"}},
 	} {
 		e := newFakeSite(t, 3).executor()
 		e.State().Objects, e.options.ControllersOnly = &c.objects, true

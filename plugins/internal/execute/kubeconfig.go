@@ -18,21 +18,30 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
 
-// Kubeconfig is the file to which the command writes the cluster's admin kubeconfig.
-type Kubeconfig struct {
-	Path    string // empty for none
-	Context string // name of the cluster and its context in the file
-	Merge   bool   // the file may contain other clusters
-
-	ClusterFile kube.ClusterFile // to record in the context
+// WriteKubeconfig only writes Inputs.Kubeconfig. It needs no lock.
+func (e *Executor) WriteKubeconfig(ctx context.Context) error {
+	cp, k := e.cp, kubeconfigFile(e.Kubeconfig)
+	problems := slices.Concat(preflight.Controllers(cp), k.check(cp))
+	if cp.Seed == nil || !cp.Seed.Running() {
+		problems = health.NoQuorum(cp.State)
+	}
+	if err := cli.Preflight(problems); err != nil {
+		return err
+	}
+	return errors.Join(writeKubeconfig(cp, k).Run(ctx), renewKubeconfigs(cp, e.expiringAdmins()).Run(ctx))
 }
 
+type kubeconfigFile options.KubeconfigFile
+
 // read reads the existing file. If it doesn't exist, read returns an empty configuration.
-func (k Kubeconfig) read() (*clientcmdapi.Config, error) {
+func (k kubeconfigFile) read() (*clientcmdapi.Config, error) {
 	content, err := clientcmd.LoadFromFile(k.Path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return clientcmdapi.NewConfig(), nil
@@ -44,7 +53,7 @@ func (k Kubeconfig) read() (*clientcmdapi.Config, error) {
 }
 
 // check returns an error if the file can't be written, or if that would overwrite another cluster's settings.
-func (k Kubeconfig) check(cp *controlplane.Scope) []error {
+func (k kubeconfigFile) check(cp *controlplane.Scope) []error {
 	if k.Path == "" {
 		return nil
 	}
@@ -83,7 +92,7 @@ func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
 
 // writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
 // there was none.
-func writeKubeconfig(cp *controlplane.Scope, k Kubeconfig) step.Step {
+func writeKubeconfig(cp *controlplane.Scope, k kubeconfigFile) step.Step {
 	named := func(text []byte, err error) (*clientcmdapi.Config, error) {
 		if err != nil {
 			return nil, err
@@ -130,7 +139,7 @@ func writeKubeconfig(cp *controlplane.Scope, k Kubeconfig) step.Step {
 
 // add adds the cluster to the file, and records the cluster file. If the context already leads to the cluster, the
 // context keeps its user and namespace.
-func (k Kubeconfig) add(cluster *clientcmdapi.Config) error {
+func (k kubeconfigFile) add(cluster *clientcmdapi.Config) error {
 	content, err := k.read()
 	if err != nil {
 		return err

@@ -138,9 +138,9 @@ func (e *Executor) ReleaseLeftoverLease(ctx context.Context) {
 	}
 }
 
-// releaseLeftoverLease releases the Lease of an interrupted command. While that Lease exists, ha-status asks the user
+// releaseLeftoverLease releases the Lease of an interrupted command. While that Lease exists, ha status asks the user
 // to finish the command. The controllers have to be locked. Errors are ignored, because they only leave that warning in
-// ha-status.
+// ha status.
 func (e *Executor) releaseLeftoverLease(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, apiTimeout)
 	defer cancel()

@@ -27,7 +27,7 @@ func Outcome(cp *controlplane.Scope, voters int, down ...etcd.Member) string {
 	switch {
 	case len(down) > 0:
 	case etcd.Tolerates(voters) == 0:
-		return text + ".\nTo add a controller, run: " + cp.Selection.Suggest("kubectl ha-join") + " HOST"
+		return text + ".\nTo add a controller, run: " + cp.Selection.Suggest("kubectl ha join") + " HOST"
 	case voters%2 == 0:
 		text += fmt.Sprintf(", the same as with %d", voters-1)
 	}
@@ -53,6 +53,11 @@ func DescribeStrength(voters int, down []etcd.Member) string {
 		names[i] = m.String()
 	}
 	return text + " while " + strings.Join(names, ", ") + " is down"
+}
+
+// SnapshotHint returns a line about the file from plan.TakeSnapshot.
+func SnapshotHint(path string) string {
+	return "The etcd snapshot is in " + path + ". It contains every Secret of the cluster, so store it safely.\n"
 }
 
 // finish prints the summary, and what's left to do. It returns an error if the run has left out a part of the goal.

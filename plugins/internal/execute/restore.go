@@ -79,7 +79,7 @@ func (e *Executor) checkBalancersAcceptHosts(ctx context.Context) []error {
 	if lb.Configured() { // its servers can still look healthy, and only change after the restore
 		return lb.Check(ctx, cp.ControllerAddresses(), nil)
 	}
-	return lb.Check(ctx, cp.ControllerAddresses(), cp.AllServers) // ha-reset restores hand-written sections
+	return lb.Check(ctx, cp.ControllerAddresses(), cp.AllServers) // ha reset restores hand-written sections
 }
 
 // checkHostsCanRejoin returns what would stop a restore in place halfway.

@@ -12,14 +12,17 @@ import (
 type RolloutInputs struct {
 	Drain   node.Options
 	Command string // runs on each host before its reboot
+	// ConfirmedReleases are the Helm releases that k0s may uninstall or downgrade without a question.
+	ConfirmedReleases []string
 }
 
 // observeForGoal adds the facts to the state that only some goals need.
 func (e *Executor) observeForGoal(ctx context.Context) error {
 	switch goal := e.goal.(type) {
-	case plan.Update:
-		e.cp.State.Admins = e.options.Admins(e.cp.State.CA())
+	case plan.Apply:
 		e.found.drift = update.Compare(ctx, e.cp)
+	case plan.Restart:
+		e.cp.State.Admins = e.options.Admins(e.cp.State.CA())
 	case plan.StartMaintenance, plan.EndMaintenance:
 		e.observer.AddServers(ctx)
 	case plan.Reboot:
@@ -29,9 +32,6 @@ func (e *Executor) observeForGoal(ctx context.Context) error {
 	}
 	return ctx.Err()
 }
-
-// DescribeUpdate lists what the plan of a plan.Update repairs and changes.
-func (e *Executor) DescribeUpdate(p plan.Plan) string { return e.updater.Describe(p) }
 
 func (e *Executor) checkBalancersAreConfigured() []error {
 	lb := e.lb

@@ -262,7 +262,7 @@ func undoJoin(ctx context.Context, cp *controlplane.Scope, m *controlplane.Contr
 	ctx, cancel := context.WithTimeout(ctx, undoTimeout)
 	defer cancel()
 	partlyJoined := func(err error) error {
-		return fmt.Errorf("%s is only partly joined: %w: rerun the command, or `kubectl ha-recover -f FILE` if etcd "+
+		return fmt.Errorf("%s is only partly joined: %w: rerun the command, or `kubectl ha recover -f FILE` if etcd "+
 			"has lost its quorum", m.Conn.Name(), err)
 	}
 	member, err := memberOf(ctx, cp, m)

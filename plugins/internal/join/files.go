@@ -100,8 +100,8 @@ func checkKeys(ctx context.Context, m, member *controlplane.Controller) error {
 	}
 	_, cantRead := encryption.Unreadable(theirs, own)
 	if _, cantWrite := encryption.Unreadable(own, theirs); err == nil && (cantRead || cantWrite) {
-		err = fmt.Errorf("its %s would have other keys than %s has: apply the cluster file with "+
-			"`kubectl ha-update -f FILE` first, or delete that file on the host", path, member.Name())
+		err = fmt.Errorf("its %s would have other keys than %s has: add the host only after "+
+			"`kubectl ha apply -f FILE` has changed the keys, or delete that file on the host", path, member.Name())
 	}
 	return err
 }

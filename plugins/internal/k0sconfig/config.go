@@ -85,7 +85,7 @@ func Bypasses(cp *controlplane.Scope, m *controlplane.Controller) bool {
 func Desired(cp *controlplane.Scope, m *controlplane.Controller) config.Object {
 	object, _ := WithAddresses(cp, cp.File.Cluster.K0s.Config, m)
 	object, _ = object.ForController("", "", m.Config.SANs())
-	if cp.File.LoadBalancer.CPLB && m.Config.Unicast() { // ha-join and ha-eject change them
+	if cp.File.LoadBalancer.CPLB && m.Config.Unicast() { // ha join and ha eject change them
 		object = object.ForPeers(m.Address.String(), m.Config.Peers())
 	}
 	return object

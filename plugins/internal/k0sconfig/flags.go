@@ -22,7 +22,7 @@ func InstallFlags(cp *controlplane.Scope) []string {
 
 // KeptFlags is like InstallFlags, but keeps dynamic configuration on or off as it is in the running cluster. The file
 // of a cluster from k0sctl can lack that setting, and a controller without it would install the charts in an outdated
-// k0s.yaml. Only ha-update changes the setting, after it has checked the releases.
+// k0s.yaml. Only ha apply changes the setting, after it has checked the releases.
 func KeptFlags(cp *controlplane.Scope) []string {
 	installed := machine.Filter(cp.Inspected(), func(m *controlplane.Controller) bool {
 		return cp.Observed(m).HasJoined() && len(m.Facts.K0sArgs) > 0

@@ -58,7 +58,7 @@ func (lb *LoadBalancer) Configured() bool {
 	return slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.block() != nil })
 }
 
-// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha-init
+// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha init
 // configures it.
 func (lb *LoadBalancer) CheckConfigured() []error {
 	var problems []error
@@ -73,7 +73,7 @@ func (lb *LoadBalancer) CheckConfigured() []error {
 		}
 		if !found {
 			problems = append(problems, fmt.Errorf("%s: its HAProxy isn't configured for this control plane: "+
-				"run `%s` first", h.Conn.Name(), lb.Selection.Suggest("kubectl ha-init")))
+				"run `%s` first", h.Conn.Name(), lb.Selection.Suggest("kubectl ha apply")))
 		}
 	}
 	return problems
@@ -94,10 +94,10 @@ func (lb *LoadBalancer) CheckRunning(ctx context.Context, servers Servers) []err
 			return err
 		case !current.HasBlock:
 			return fmt.Errorf("%s has no section that kubectl-ha manages: run `%s`, "+
-				"which takes over existing sections", current.Path, lb.Selection.Suggest("kubectl ha-init"))
+				"which takes over existing sections", current.Path, lb.Selection.Suggest("kubectl ha apply"))
 		case current.Runtime == nil:
 			return fmt.Errorf("HAProxy isn't running, or doesn't use its configuration file: run `%s` to repair it",
-				lb.Selection.Suggest("kubectl ha-init"))
+				lb.Selection.Suggest("kubectl ha apply"))
 		}
 		_, err = h.planFrom(current, servers)
 		return err
@@ -127,7 +127,7 @@ func (lb *LoadBalancer) ConfirmAdoption(
 				return nil
 			}
 			return confirmer.Confirm(ctx, "Let kubectl-ha manage these sections? It keeps a backup of the file.",
-				"use --yes, or ha-init's --adopt-haproxy")
+				"use --yes, or ha init's --adopt-haproxy")
 		})
 		if err != nil {
 			return err

@@ -157,7 +157,7 @@ func (lb *LoadBalancer) configure(ctx context.Context, servers Servers) error {
 	return lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if h.needsConsent() {
 			return fmt.Errorf("its HAProxy has your own sections for the control plane: to take them over, run `%s`",
-				lb.Selection.Suggest("kubectl ha-init"))
+				lb.Selection.Suggest("kubectl ha apply"))
 		}
 		client, plan, err := lb.plan(ctx, h, servers, h.certified)
 		if err != nil || plan.Empty() {

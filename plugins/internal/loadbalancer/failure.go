@@ -33,7 +33,7 @@ func (lb *LoadBalancer) WarnOfDown() {
 
 func (lb *LoadBalancer) warnOfDown(h *HAProxyMachine, problem error) {
 	lb.Report.Warn(fmt.Sprintf("%v: continuing without this load balancer, because it doesn't serve clients. "+
-		"Once it's back, run `%s` to update it", h.At(problem), lb.Selection.Suggest("kubectl ha-init")))
+		"Once it's back, run `%s` to update it", h.At(problem), lb.Selection.Suggest("kubectl ha apply")))
 }
 
 // isDown reports whether another host confirms that a failed host no longer serves clients. If the control plane's

@@ -34,7 +34,7 @@ func FindRoute(ctx context.Context, cp *controlplane.Scope) health.Route {
 	from := cp.Controllers()[0]
 	found, err := machine.Resolve(ctx, from.Conn, lb.Address)
 	if err != nil || len(found) == 0 {
-		return route // ha-init reports it
+		return route // ha init reports it
 	}
 	isOneOf := func(m *controlplane.Controller) bool {
 		return slices.ContainsFunc(found, func(address netip.Addr) bool {
@@ -263,7 +263,7 @@ func (k onControllers) CheckRemoval(ctx context.Context, t Target, _ []haproxy.B
 	if len(found) > 0 && !slices.ContainsFunc(found, func(address netip.Addr) bool { return !isOwn(m, address) }) {
 		return []error{fmt.Errorf("the cluster's address %s (externalAddress) is %s's own, "+
 			"so workers and kubectl would lose the API: "+
-			"set up a load balancer first with `kubectl ha-init --lb HOST -f FILE`", lb.Address, m.Name())}
+			"set up a load balancer first with `kubectl ha apply --lb HOST -f FILE`", lb.Address, m.Name())}
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (h *HAProxyMachine) ReadPolicy(ctx context.Context) (*lbhelper.Policy, []by
 	}
 	policy, err := lbhelper.ParsePolicy(text)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading %s: %w: correct it, or remove it and run `kubectl ha-init -f FILE`",
+		return nil, nil, fmt.Errorf("reading %s: %w: correct it, or remove it and run `kubectl ha apply -f FILE`",
 			lbhelper.DefaultPolicyPath, err)
 	}
 	return policy, text, nil

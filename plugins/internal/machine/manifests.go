@@ -11,7 +11,7 @@ import (
 )
 
 // PlannedManifests returns the SHA-256 of each manifest that the cluster file has for the host, by its name in present.
-// A URL only counts if ha-update would download it, and its digest is empty. Local files that can't be read are left
+// A URL only counts if ha apply would download it, and its digest is empty. Local files that can't be read are left
 // out, because ChangedFiles reports them.
 func (m *Machine) PlannedManifests(present k0s.Manifests) map[string]string {
 	planned := map[string]string{}

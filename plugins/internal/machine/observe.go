@@ -16,7 +16,7 @@ import (
 // Observed returns what the inspection has found out about the host.
 func (m *Machine) Observed() health.Host {
 	h := Observed(m.Entry.Conn, m.Facts, m.Problem)
-	h.Folders = foldersOf(m.Entry)
+	h.Folders, h.Leaving = foldersOf(m.Entry), m.Entry.Reset
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""

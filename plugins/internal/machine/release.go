@@ -23,6 +23,7 @@ type Release struct {
 	donors  []Donor
 	web     *http.Client
 	version string              // empty if any version will do
+	interim bool                // the binaries that the cluster file names are those of a later version
 	pinned  map[string]string   // checksums by architecture; nil if the cluster file has none
 	files   map[string]File     // by k0sBinaryPath
 	wrong   []*Machine          // from WrongBinaries
@@ -53,6 +54,17 @@ func ChooseRelease(ctx context.Context, web *http.Client, hosts []*Machine, dono
 	return r, slices.Concat(problems, r.check(), r.findInstallPaths(ctx))
 }
 
+// RunningRelease is like ChooseRelease, for controllers that join before the cluster gets the version in the cluster file.
+func RunningRelease(ctx context.Context, web *http.Client, hosts []*Machine, donors []Donor,
+	running string) (*Release, []error) {
+	r := &Release{hosts: hosts, donors: donors, web: web, interim: true}
+	var err error
+	if r.version, err = chooseVersion(ctx, web, nil, config.K0s{}, running); err != nil {
+		return nil, []error{err}
+	}
+	return r, append(r.check(), r.findInstallPaths(ctx)...)
+}
+
 // chooseVersion returns the k0s version for new hosts. If the file has no version, it's the newest one in the file's
 // channel. If every new host already has a k0s binary or a k0sBinaryPath, it returns an empty string. The version of
 // those binaries then counts.
@@ -62,7 +74,7 @@ func chooseVersion(ctx context.Context, web *http.Client, fresh []*Machine, want
 		if wants.Version != "" && !k0s.SameVersion(wants.Version, running) {
 			fix := "correct spec.k0s.version"
 			if !k0s.Older(wants.Version, running) {
-				fix += ", or upgrade the cluster with `kubectl ha-update -f FILE`"
+				fix += ", or upgrade the cluster with `kubectl ha apply -f FILE`"
 			}
 			return "", fmt.Errorf("the cluster runs k0s %s, but the cluster file says %s: %s", running,
 				wants.Version, fix)
@@ -136,7 +148,14 @@ func originOf(h *config.HostEntry, installed, wanted string, donated bool) origi
 }
 
 func (r *Release) originOf(m *Machine) origin {
-	return originOf(m.Entry, r.usableVersion(m), r.version, r.donor(m) != nil)
+	entry, donated := *m.Entry, r.donor(m) != nil
+	if r.interim {
+		entry.K0sBinaryPath = ""
+	}
+	if r.interim && donated {
+		entry.K0sDownloadURL = ""
+	}
+	return originOf(&entry, r.usableVersion(m), r.version, donated)
 }
 
 // usableVersion returns the version of the host's k0s binary. It's empty if there's none, or if its checksum is wrong.

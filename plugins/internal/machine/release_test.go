@@ -105,7 +105,7 @@ func TestChooseVersion(t *testing.T) {
 func TestOnlyUpgradesAreSuggested(t *testing.T) {
 	for wanted, suggested := range map[string]bool{"v1.37.0+k0s.0": true, "v1.35.0+k0s.0": false} {
 		_, err := chooseVersion(t.Context(), nil, nil, config.K0s{Version: wanted}, "v1.36.3+k0s.2")
-		if err == nil || strings.Contains(err.Error(), "ha-update") != suggested {
+		if err == nil || strings.Contains(err.Error(), "apply") != suggested {
 			t.Errorf("%s: got %v", wanted, err)
 		}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
-// Health connects to all hosts, and returns the snapshot that ha-status diagnoses. It waits for nothing, and never fails
+// Health connects to all hosts, and returns the snapshot that ha status diagnoses. It waits for nothing, and never fails
 // as a whole. If the user has given a cluster file, it also compares the hosts with that.
 func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	o.inspect(ctx)
@@ -101,6 +101,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 		w.NeedsReboot = slices.Contains(pending, w.Target)
 		s.Workers = append(s.Workers, w)
 	}
+	s.DropRemoved()
 	return s
 }
 

@@ -79,12 +79,30 @@ func (o *Controllers) Inspect(ctx context.Context) {
 			m.Address = unreachable.Address // the file only has a name, which may lead to the address that the others use
 		}
 	}
+	o.disownReused()
 	reachable, id := machine.Filter(o.all, isReachable), o.Identity()
 	machine.FindNamesakes(controlplane.Machines(connections(reachable)))
 	ours := machine.Filter(reachable, func(m *controller) bool { return id.HasCA(m.found.CA) })
 	for _, m := range reachable {
 		if m.New && len(ours) > 0 {
 			m.Address = addressLike(m.Machine, ours[0].Machine)
+		}
+	}
+}
+
+// disownReused treats a host with `reset: true` as unreachable if another cluster uses it now. That includes a restored
+// copy, which has the same CA but another address.
+func (o *Controllers) disownReused() {
+	members := machine.Filter(o.all, func(m *controller) bool { return isReachable(m) && m.found.CA != "" })
+	staying := machine.Filter(members, func(m *controller) bool { return !m.Entry.Reset })
+	for _, m := range members {
+		address := cmp.Or(m.found.ExternalAddress, m.found.VirtualAddress)
+		isPeer := func(other *controller) bool {
+			known := append(other.Config.SANs(), other.found.ExternalAddress, other.found.VirtualAddress)
+			return other.found.CA == m.found.CA && (address == "" || slices.Contains(known, address))
+		}
+		if m.Entry.Reset && len(staying) > 0 && !slices.ContainsFunc(staying, isPeer) {
+			m.Inspected, m.Problem = false, m.At(errors.New("it belongs to another cluster"))
 		}
 	}
 }
@@ -123,6 +141,7 @@ func (o *Controllers) retry(ctx context.Context, connect machine.ConnectFunc) {
 			m.Problem = before // this attempt had less time
 		}
 	})
+	o.disownReused()
 }
 
 // Identity returns the identity of the controllers in the cluster file. It lacks the address of the load balancer.

@@ -26,7 +26,7 @@ func Objects(ctx context.Context, api *kube.Cluster) *health.Objects {
 		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },
 		func() error {
 			lease, err := api.Operation(ctx, cli.Abandoned)
-			_, o.Interrupted, _ = strings.Cut(lease.Interrupted, ": kubectl ")
+			_, o.Interrupted, _ = strings.Cut(lease.Interrupted, ": kubectl ha ")
 			o.Held = lease.Held
 			return err
 		},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -143,11 +144,15 @@ func (o *Observer) ScopeOf(planned plan.Scope) (*controlplane.Scope, error) {
 }
 
 func (o *Observer) connections() controlplane.Connections {
-	all := o.Controllers.all
+	hosts := o.state.Hosts()
+	belongs := func(m *machine.Machine) bool { // see health.Snapshot.DropRemoved
+		return !m.Entry.Reset || slices.ContainsFunc(hosts, func(h health.Host) bool { return h.Leaving && h.ID == m.ID() })
+	}
+	all := machine.Filter(o.Controllers.all, func(m *controller) bool { return belongs(m.Machine) })
 	return controlplane.Connections{
 		Listed:   connections(machine.Filter(all, isListed)),
 		Unlisted: connections(machine.Filter(all, func(m *controller) bool { return !m.listed })),
-		Workers:  o.workers, Gateway: o.gateway,
+		Workers:  machine.Filter(o.workers, belongs), Gateway: o.gateway,
 	}
 }
 

@@ -80,7 +80,7 @@ func (o *Observer) eachMachine(f func(*health.Host, *machine.Machine)) {
 			f(&c.Host, m.Machine)
 		}
 	})
-	for i, m := range o.workers { // the state has them in the same order
+	for i, m := range o.connections().Workers { // the state has them in the same order
 		f(&o.state.Workers[i].Host, m)
 	}
 }

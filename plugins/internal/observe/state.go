@@ -87,6 +87,7 @@ func (o *Observer) observeControlPlane(ctx context.Context) {
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) { objects = Objects(ctx, ready) })
 	asking.Wait()
 	s.Selection, s.Route, s.Objects, s.Endpoint = o.Options.Selection(), o.state.Route, objects, endpoint
+	s.DropRemoved()
 	o.state = s
 }
 
@@ -126,6 +127,7 @@ func (o *Observer) complete() {
 			c.Restarted = m.Restarted.Add(-m.Facts.ClockOffset)
 		}
 	})
+	s.DropRemoved()
 }
 
 // addNames adds the other names and the address by which users can refer to the controller.

@@ -45,7 +45,7 @@ func (o *Controllers) locate(ctx context.Context, all []*observation) {
 	for _, m := range lost {
 		for _, h := range saved.Cluster.Controllers() {
 			address, err := netip.ParseAddr(h.Address())
-			// Otherwise, whoever can write the ConfigMap could make ha-eject remove a working controller's member.
+			// Otherwise, whoever can write the ConfigMap could make ha eject remove a working controller's member.
 			inUse := slices.ContainsFunc(o.all, func(other *controller) bool {
 				return isReachable(other) && other.Address == address
 			})

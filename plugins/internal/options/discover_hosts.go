@@ -78,7 +78,7 @@ func (o *Options) combine(k knowledge) (*config.Cluster, *config.LoadBalancer) {
 }
 
 // controllers returns the addresses of the controllers, sorted by name. It includes a controller that has left etcd if
-// the ConfigMap still lists it. In this case, ha-eject was interrupted, and has to run again.
+// the ConfigMap still lists it. In this case, ha eject was interrupted, and has to run again.
 func (k knowledge) controllers(saved []*config.HostEntry) []netip.Addr {
 	var addresses []netip.Addr
 	add := func(address netip.Addr) {

@@ -91,7 +91,7 @@ func TestDescribe(t *testing.T) {
 		change func(f *Options)
 	}{
 		"from the ConfigMap": {cluster(savedFile, []runtime.Object{controllerNode("cp3", "10.10.2.2")}, members...), "", false, nil},
-		"a controller that ha-eject was removing": {cluster(savedFile, nil,
+		"a controller that ha eject was removing": {cluster(savedFile, nil,
 			etcdMember("cp1", "10.10.0.2", "True"), etcdMember("cp9", "10.10.9.2", "False")), "", false, nil},
 		"from the ConfigMap and flags": {cluster(savedFile, nil, members...), "", true, func(f *Options) {
 			f.SSHUser, f.SSHPort, f.SSHKey, f.DataDir = "anna", 22022, "/keys/id", "/data/k0s"

@@ -121,7 +121,7 @@ func (v *verification) balancers(ctx context.Context, lb *config.LoadBalancer, c
 		}
 		if err == nil && !named && !v.serves(ctx, conn, block, controllers) {
 			err = fmt.Errorf("the ConfigMap %s lists it, but it has no HAProxy that's configured for this cluster: "+
-				"run `kubectl ha-init -f FILE` to correct that", controlplane.ConfigMap)
+				"run `kubectl ha apply -f FILE` to correct that", controlplane.ConfigMap)
 		}
 		v.record(h.Conn, conn, err)
 		if err == nil {

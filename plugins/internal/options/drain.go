@@ -71,16 +71,16 @@ func (o *Options) UseDrainOptions(flags *DrainFlags) {
 	}
 }
 
-// Losses says what a drain deletes for good, as a line for a prompt. The cluster file may allow that.
-func (o *DrainFlags) Losses() string {
+// DrainLosses says what a drain deletes for good, as a line for a prompt. The cluster file may allow that.
+func DrainLosses(drain node.Options) string {
 	var lost []string
-	if o.Drain.DeleteEmptyDirData {
+	if drain.DeleteEmptyDirData {
 		lost = append(lost, "the data in emptyDir volumes")
 	}
-	if o.Drain.Force {
+	if drain.Force {
 		lost = append(lost, "pods that nothing recreates")
 	}
-	if o.SkipDrain || len(lost) == 0 {
+	if len(lost) == 0 {
 		return ""
 	}
 	return "A drain also deletes " + health.List(lost) + ".\n"

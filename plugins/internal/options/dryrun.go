@@ -11,7 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// PrintPlanned prints the result of a dry run. The command is for the heading, such as "kubectl ha-init".
+// PrintPlanned prints the result of a dry run. The command is for the heading, such as "kubectl ha init".
 func (o *Options) PrintPlanned(command string, planned []step.Planned) error {
 	tree, end := planTree(command, planned), "Nothing changed (dry run)."
 	if !o.Verbose {

@@ -51,6 +51,9 @@ func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries
 			return g, e, fmt.Errorf("%s is a %s in %s: remove that entry first, or use another host", target, h.Role,
 				o.Cluster.Name)
 		}
+		if h.Reset {
+			return g, e, fmt.Errorf("%s has `reset: true` in %s: remove that field first", target, o.Cluster.Name)
+		}
 		if slices.Contains(g.Wanted, h) {
 			continue // the user listed it twice
 		}

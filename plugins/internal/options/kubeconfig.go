@@ -17,7 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// DefaultKubeconfig is the file that ha-init writes.
+// DefaultKubeconfig is the file that ha init writes.
 const DefaultKubeconfig = "kubeconfig"
 
 // Admins returns the copies of the admin certificate in the user's kubeconfigs, for the cluster with this CA.
@@ -61,7 +61,7 @@ func (o *Options) CheckExpiry() error {
 	if !isAdmin {
 		return errors.New(problem + health.Expiry(left) + ": get a new one, or use -f FILE")
 	}
-	renew := o.Selection().Command("ha-update", "--restart")
+	renew := o.Selection().Command("restart")
 	return &ExpiredAdminError{
 		Admin: kube.Admin{File: cmp.Or(o.Kubeconfig, "your kubeconfig"), User: "k0s's admin", Expires: expires},
 		text:  problem + health.Expiry(left) + ": to renew it, run `" + shell.Join(renew) + "`",

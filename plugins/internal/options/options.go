@@ -151,7 +151,7 @@ func (o *Options) Selection() health.Selection {
 	return s
 }
 
-// WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha-join".
+// WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha join".
 func (o *Options) WithClusterFlags(command string) string { return o.Selection().Suggest(command) }
 
 // Complete reads the cluster file.

@@ -37,22 +37,22 @@ func TestWithClusterFlags(t *testing.T) {
 		args          []string
 		command, want string
 	}{
-		"current context": {[]string{"--timeout", "1m"}, "kubectl etcd-members", ""},
-		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl etcd-members", " -f prod/cluster.yaml"},
-		"context":         {[]string{"--context=prod"}, "kubectl etcd-members", " --context prod"},
-		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha-eject cp1", " -f FILE --data-dir /data"},
-		"no such flag":    {[]string{"--data-dir=/data"}, "kubectl ha-join", " -f FILE"},
-		"status":          {nil, "kubectl ha-status", ""},
-		"alarms":          {nil, "kubectl etcd-members alarms", ""},
-		"disarm":          {nil, "kubectl etcd-members alarms disarm", " -f FILE"},
+		"current context": {[]string{"--timeout", "1m"}, "kubectl ha etcd-members", ""},
+		"cluster file":    {[]string{"-f", "prod/cluster.yaml", "-y"}, "kubectl ha etcd-members", " -f prod/cluster.yaml"},
+		"context":         {[]string{"--context=prod"}, "kubectl ha etcd-members", " --context prod"},
+		"data directory":  {[]string{"--data-dir=/data"}, "kubectl ha eject cp1", " -f FILE --data-dir /data"},
+		"no such flag":    {[]string{"--data-dir=/data"}, "kubectl ha join", " -f FILE"},
+		"status":          {nil, "kubectl ha status", ""},
+		"alarms":          {nil, "kubectl ha etcd-members alarms", ""},
+		"disarm":          {nil, "kubectl ha etcd-members alarms disarm", " -f FILE"},
 		"SSH user": {[]string{"--ssh-user", "admin", "--kubeconfig", "my config", "--ssh-port", "2222"},
-			"kubectl etcd-members", " --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
+			"kubectl ha etcd-members", " --kubeconfig 'my config' --ssh-port 2222 --ssh-user admin"},
 		"cluster file and context": {[]string{"--context", "it's", "-f", "c.yaml"},
-			"kubectl etcd-members", ` -f c.yaml --context 'it'\''s'`},
+			"kubectl ha etcd-members", ` -f c.yaml --context 'it'\''s'`},
 		"--lb": {[]string{"-f", "c.yaml", "--lb", "lb1", "--lb", "ops@lb2"},
-			"kubectl ha-backup verify 'my  backup'", " -f c.yaml --lb lb1 --lb ops@lb2"},
+			"kubectl ha backup verify 'my  backup'", " -f c.yaml --lb lb1 --lb ops@lb2"},
 		"command that needs a file": {[]string{"--context=prod", "--ssh-key=id"},
-			"kubectl ha-update", " -f FILE --ssh-key id"},
+			"kubectl ha apply", " -f FILE --ssh-key id"},
 	} {
 		if got := parse(t, c.args...).WithClusterFlags(c.command); got != c.command+c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.command+c.want)
@@ -61,10 +61,10 @@ func TestWithClusterFlags(t *testing.T) {
 }
 
 func TestMessagesSelectTheSameCluster(t *testing.T) {
-	const message = "run `kubectl etcd-members remove d4 -f FILE` or `kubectl ha-recover -f FILE`, or use -f FILE"
+	const message = "run `kubectl ha etcd-members remove d4 -f FILE` or `kubectl ha recover -f FILE`, or use -f FILE"
 	for args, want := range map[string]string{
-		"-f c.yaml --lb lb1": "`kubectl etcd-members remove d4 -f c.yaml --lb lb1` or `kubectl ha-recover -f c.yaml --lb lb1`",
-		"--context prod":     "`kubectl etcd-members remove d4 -f FILE --context prod` or `kubectl ha-recover -f FILE`",
+		"-f c.yaml --lb lb1": "`kubectl ha etcd-members remove d4 -f c.yaml --lb lb1` or `kubectl ha recover -f c.yaml --lb lb1`",
+		"--context prod":     "`kubectl ha etcd-members remove d4 -f FILE --context prod` or `kubectl ha recover -f FILE`",
 	} {
 		var out strings.Builder
 		o := parse(t, strings.Fields(args)...)
@@ -120,8 +120,8 @@ func TestDryRunHidesSkippedSteps(t *testing.T) {
 		streams, _, out, _ := genericiooptions.NewTestIOStreams()
 		o := &Options{IOStreams: streams, Verbose: verbose}
 		planned, err := step.Plan(t.Context(), []step.Step{skipped, {Title: "Verify"}})
-		err = errors.Join(err, o.PrintPlanned("kubectl ha-init", planned))
-		if err != nil || out.String() != "kubectl ha-init\n"+want {
+		err = errors.Join(err, o.PrintPlanned("kubectl ha init", planned))
+		if err != nil || out.String() != "kubectl ha init\n"+want {
 			t.Errorf("-v=%v: got %v\n%s", verbose, err, out)
 		}
 	}

@@ -21,7 +21,7 @@ import (
 // RenewCertificates carries out plan.RenewCertificates.
 func (r *Updater) RenewCertificates(a plan.RenewCertificates) step.Step {
 	cp, expired := r.cp, r.cp.FindAll(a.Hosts)
-	writes, lines := r.withNewLifetimes(a)
+	writes, lines := r.eachWithSettings(a.Hosts, config.CertificateLifetimes()...)
 	return step.Step{Detail: fixed(lines), Run: func(ctx context.Context) error {
 		for i, m := range expired {
 			restart := rollout.RestartBroken(cp, m, writes[i])
@@ -37,10 +37,6 @@ func (r *Updater) RenewCertificates(a plan.RenewCertificates) step.Step {
 		}
 		return nil
 	}}
-}
-
-func (r *Updater) withNewLifetimes(a plan.RenewCertificates) (writes []step.Step, lines []string) {
-	return r.eachWithSettings(a.Hosts, config.CertificateLifetimes()...)
 }
 
 // checkServing returns a cli.RefusedError if a restart would cost the quorum while a controller with valid certificates

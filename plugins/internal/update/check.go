@@ -58,7 +58,7 @@ func checkImmutable(u *drift.Update) error {
 	if len(u.Service.Args) == 0 {
 		return checkFields(u.Fields)
 	}
-	const fix = "correct the cluster file, or remove the host with `kubectl ha-eject` and add it again"
+	const fix = "correct the cluster file, or remove the host with `kubectl ha eject` and add it again"
 	running, wanted := k0s.Status{Args: u.Service.Args}, k0s.Status{Args: u.Install.Args()}
 	name := cmp.Or((&config.HostEntry{InstallFlags: running.Args}).NodeName(), u.Name())
 	switch {

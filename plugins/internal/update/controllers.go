@@ -3,6 +3,7 @@ package update
 import (
 	"context"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -41,13 +42,7 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 			}
 			for i, u := range updates {
 				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})
-				if a.Renew {
-					err = renewCustom(ctx, u.Controller, restart)
-				}
-				if err == nil {
-					err = newAttempt(cp, u, nodes).run(ctx, restart)
-				}
-				if err != nil {
+				if err := newAttempt(cp, u, nodes).run(ctx, restart); err != nil {
 					return withRest(err, updates[i+1:])
 				}
 				u.Controller.Config = u.Config
@@ -55,4 +50,30 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 			return nil
 		},
 	}
+}
+
+// RestartControllers carries out plan.RestartControllers.
+func (r *Updater) RestartControllers(a plan.RestartControllers) step.Step {
+	cp := r.cp
+	return step.Step{Run: func(ctx context.Context) error {
+		for _, m := range cp.FindAll(a.Hosts) {
+			restart := rollout.Restart(cp, m, r.lb.Pause(cp, m), step.Step{})
+			restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
+			if before := m.OwnNode(cp.State.Objects.Nodes); before != nil {
+				works := func(n kube.Node) bool { return n.Ready || !before.Ready }
+				restart.Host.Await = append(restart.Host.Await, step.Step{
+					Title: "waiting for its Node",
+					Run:   func(ctx context.Context) error { return rollout.AwaitNode(ctx, cp, m.Machine, before.Name, works) },
+				})
+			}
+			if err := renewCustom(ctx, m, restart); err != nil {
+				return err
+			}
+			if err := restart.Run(ctx, cp.Report); err != nil {
+				return err
+			}
+			cp.Report.Host(m.Name()).Done("restarted")
+		}
+		return nil
+	}}
 }

@@ -4,78 +4,94 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preview"
 )
 
-// Describe lists what a plan repairs, and what it changes on the hosts and on this machine.
-func (r *Updater) Describe(p plan.Plan) string {
-	if r.release == nil { // a repair comes first. The update's own checks report the problems afterwards
-		r.CheckRelease(p)
+// Preview adds what a stage repairs, and what it changes on the hosts and on this machine.
+func (r *Updater) Preview(v *preview.Preview, stage plan.Stage) {
+	if _, upgrades := plan.Find[plan.StageK0s](plan.Plan{stage}); upgrades && r.release == nil {
+		r.CheckRelease(plan.Plan{stage}) // the stage's own checks report the problems
 	}
-	var repairs, local string
-	var changes drift.Drift
-	for _, action := range p.Actions() {
-		switch a := action.(type) {
-		case plan.RenewCertificates:
-			_, lines := r.withNewLifetimes(a)
-			repairs += list("Certificates have expired. To renew them:", lines) +
-				"If the API still works, it can be interrupted.\n"
-		case plan.RestartMoved:
-			repairs += fmt.Sprintf("This moves %s. k0s keeps its data.\n", a.Moves)
-		case plan.DisarmAlarm:
-			raise, _ := plan.Find[plan.RaiseQuota](p)
-			_, lines := r.withNewQuota(raise)
-			repairs += list("etcd is full. To make it accept writes again:", append(lines, "disarm the alarm")) +
-				"Some reads can fail.\n"
-		case plan.RestartFailed:
-			repairs += "k0s doesn't work on " + health.List(plan.Names(a.Hosts)) + ". To repair that:\n" +
-				strings.Join(describeRepairs(r.repairs(a.Hosts)), "\n") + "\n"
-		case plan.ReviveAPI:
-			repairs += list("The API is down after an interrupted update. To make it work again:", describeRevival(a))
-		case plan.UpdateNodes:
-			changes.Nodes = r.nodes(a)
-		case plan.UpdateClusterConfig:
-			changes.Dynamic = r.drift.Dynamic
-		case plan.UpdateControllers:
-			changes.Controllers = r.shown(a.Hosts, false)
-		case plan.UpdateWorkers:
-			changes.Workers = r.shown(a.Hosts, a.NewConfig)
-		case plan.RenewKubeconfigs:
-			local = list("Changes on this machine:", DescribeRenewals(a.Admins))
+	repair := func(hosts []plan.Host, where, text string, paths ...string) {
+		for _, m := range r.cp.FindAll(hosts) {
+			details := []drift.Change{{Where: where, Text: text}}
+			_, fields := withSettings(r.cp, m, paths...)
+			for _, field := range fields {
+				details = append(details, drift.Change{Where: "k0s.yaml", Text: field.String()})
+			}
+			v.Append(preview.Repair, m.Name(), details...)
 		}
 	}
-	switch text := changes.String(); {
-	case text == "":
-		return repairs + local
-	case repairs == "":
-		return text + "\n" + local
-	default:
-		return repairs + "Afterwards, the command makes those of these changes that are left.\n" + text + "\n" + local
+	change := func(action preview.Action, updates []*drift.Update) {
+		for _, u := range updates {
+			v.Append(action, u.Name(), u.Changes...)
+		}
+	}
+	for _, action := range stage.Actions {
+		switch a := action.(type) {
+		case plan.RenewCertificates:
+			repair(a.Hosts, "certificates", "renew them, because they've expired. That can interrupt the API",
+				config.CertificateLifetimes()...)
+		case plan.RestartMoved:
+			for _, move := range a.Moves {
+				repair([]plan.Host{move.Host}, "address", fmt.Sprintf("%s → %s. k0s keeps its data", move.From, move.To))
+			}
+		case plan.RaiseQuota:
+			repair(a.Hosts, "etcd", "raise the quota, because it's full. Some reads can fail", quotaFields()...)
+		case plan.DisarmAlarm:
+			v.Append(preview.Repair, "etcd", drift.Change{Where: "alarm", Text: "disarm it"})
+		case plan.RestartFailed, plan.RestartDown:
+			repair(a.Describe().Hosts, "k0s", "restart it, because it doesn't work")
+			if _, changes := a.(plan.RestartFailed); changes {
+				change(preview.Repair, drift.Changed(r.repairs(a.Describe().Hosts)))
+			}
+		case plan.ReviveAPI:
+			repair(a.Hosts, "k0s", "restore the settings from before the interrupted update, because the API is down")
+		case plan.UpdateNodes:
+			for _, n := range r.nodes(a) {
+				v.Append(preview.Update, "the Node "+n.Name, n.Changes...)
+			}
+		case plan.UpdateClusterConfig:
+			v.Append(preview.Update, "the ClusterConfig object", r.drift.Dynamic.Changes...)
+		case plan.UpdateControllers:
+			change(preview.Update, r.shown(a.Hosts, false))
+		case plan.UpdateWorkers:
+			change(preview.Update, r.shown(a.Hosts, a.NewConfig))
+		case plan.RenewKubeconfigs:
+			for _, line := range DescribeRenewals(a.Admins) {
+				v.Append(preview.Update, "your kubeconfig", drift.Change{Where: "file", Text: line})
+			}
+		}
 	}
 }
 
-func list(heading string, lines []string) string {
-	return heading + "\n  " + strings.Join(lines, "\n  ") + "\n"
+// withJoining is like updates, but includes the controllers that an earlier stage adds.
+func (r *Updater) withJoining(hosts []plan.Host) []*drift.Update {
+	all := r.updates(hosts)
+	seed := r.updates([]plan.Host{{ID: r.cp.Seed.ID()}})
+	for _, m := range r.cp.FindAll(hosts) {
+		if m.New && len(seed) > 0 {
+			all = append(all, &drift.Update{Machine: m.Machine, Changes: seed[0].Inherited(), Upgrade: seed[0].Upgrade})
+		}
+	}
+	return all
 }
 
 // shown returns copies of the hosts' updates with everything that the user has to see. That includes the source of the
 // new k0s and the hooks, because both run as root.
 func (r *Updater) shown(hosts []plan.Host, newConfig bool) []*drift.Update {
 	var all []*drift.Update
-	for _, original := range r.updates(hosts) {
+	for _, original := range r.withJoining(hosts) {
 		u := *original
 		u.Changes = slices.Clone(u.Changes)
 		add := func(where, text string) { u.Changes = append(u.Changes, drift.Change{Where: where, Text: text}) }
 		if newConfig {
 			add("k0s", "restart with the new configuration")
-		}
-		if len(u.Changes) == 0 {
-			add("k0s", "restart")
 		}
 		if u.Upgrade != "" {
 			add("source", r.release.Source(u.Machine))

@@ -32,6 +32,24 @@ func (r *Updater) RestartFailed(action plan.RestartFailed) step.Step {
 	}}
 }
 
+// RestartDown carries out plan.RestartDown.
+func (r *Updater) RestartDown(a plan.RestartDown) step.Step {
+	cp := r.cp
+	return step.Step{Run: func(ctx context.Context) error {
+		for _, m := range cp.FindAll(a.Hosts) {
+			if m.Ready(ctx) == nil {
+				continue
+			}
+			restart := rollout.RestartFailed(cp, m, step.Step{})
+			restart.Host.Await = []step.Step{awaitPeerPort(cp, m)} // its API server may need the next restart
+			if err := restart.Run(ctx, cp.Report); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}
+}
+
 // repairs returns what a repair changes on these controllers.
 func (r *Updater) repairs(hosts []plan.Host) []*drift.Update { return r.forRepair(r.updates(hosts)) }
 

@@ -58,15 +58,7 @@ func (a *attempt) run(ctx context.Context, r *rollout.Rollout) error {
 	}, r.Change.Prepare...)
 	r.Change.Write = a.writeStep()
 	r.Change.Write.Undo = a.restore
-	renew := r.Change.Offline.Run // see renewCustom
-	r.Change.Offline.Run = func(ctx context.Context) error {
-		if renew != nil {
-			if err := renew(ctx); err != nil {
-				return err
-			}
-		}
-		return a.writeManifests(ctx)
-	}
+	r.Change.Offline.Run = a.writeManifests
 	r.Host.Await = append(r.Host.Await, step.Step{Run: a.awaitNode})
 	err := r.Run(ctx, a.cp.Report)
 	if a.Applied = err == nil; a.Applied {

@@ -14,7 +14,7 @@ import (
 
 // RaiseQuota carries out plan.RaiseQuota.
 func (r *Updater) RaiseQuota(a plan.RaiseQuota) step.Step {
-	writes, lines := r.withNewQuota(a)
+	writes, lines := r.eachWithSettings(a.Hosts, quotaFields()...)
 	return step.Step{Detail: fixed(lines), Run: func(ctx context.Context) error {
 		for i, m := range r.cp.FindAll(a.Hosts) {
 			if err := rollout.RestartMember(r.cp, m, writes[i]).Run(ctx, r.cp.Report); err != nil {
@@ -24,10 +24,6 @@ func (r *Updater) RaiseQuota(a plan.RaiseQuota) step.Step {
 		}
 		return nil
 	}}
-}
-
-func (r *Updater) withNewQuota(a plan.RaiseQuota) (writes []step.Step, lines []string) {
-	return r.eachWithSettings(a.Hosts, quotaFields()...)
 }
 
 // quotaFields returns the fields of k0s.yaml that can have etcd's quota.

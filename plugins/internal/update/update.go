@@ -1,4 +1,4 @@
-// Package update carries out the actions and checks of plan.Update. It also compares the hosts with the cluster file,
+// Package update carries out the actions and checks of updates and repairs. It also compares the hosts with the cluster file,
 // and adds the result to the state. Package execute calls it.
 package update
 
@@ -39,6 +39,11 @@ func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, 
 // the hosts.
 func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 	s, d := cp.State, drift.CompareHosts(ctx, cp)
+	for _, u := range d.Controllers {
+		if c := cp.Observed(u.Controller); c.Bypasses && c.Configured {
+			u.IgnoreAddresses(cp)
+		}
+	}
 	d.CompareNodes(s.Objects.Nodes)
 	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config)}
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
@@ -101,6 +106,7 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 			repair := u.ForRepair(k0sconfig.KeptFlags(cp))
 			d.WorkerConfig, d.Charts, d.Dynamic = hasWorkerConfig(u.Fields), k0s.Charts(u.Config), u.UsesObject()
 			d.InstallsCharts = (&k0s.Status{Args: u.Install.Flags}).InstallsCharts()
+			d.Inherited = texts(u.Inherited())
 			d.Repairable, d.RepairDynamic = len(repair.Changes) > 0, repair.UsesObject()
 		}
 		all[u.ID()] = d
@@ -149,28 +155,28 @@ func (r *Updater) voters() []*drift.Update {
 	})
 }
 
-// withSettings returns a rollout.Change.Write that copies fields from the cluster file to k0s.yaml, and a line for each
-// field that differs. If none differs, both are empty.
-func withSettings(cp *controlplane.Scope, m *controlplane.Controller, paths ...string) (step.Step, []string) {
+// withSettings returns a rollout.Change.Write that copies fields from the cluster file to k0s.yaml, and those of them that
+// differ. If none differs, both are empty.
+func withSettings(cp *controlplane.Scope, m *controlplane.Controller, paths ...string) (step.Step, []config.Change) {
 	if m.Config == nil { // RestartFailed replaces an invalid file as a whole
 		return step.Step{}, nil
 	}
 	object := m.Config.WithFieldsOf(cp.File.Cluster.K0s.Config, paths...)
-	var lines []string
-	for _, c := range cp.File.Cluster.K0s.Changes(object, m.Config, nil) {
-		lines = append(lines, fmt.Sprintf("%s: k0s.yaml: %s", m.Name(), c))
-	}
-	if len(lines) == 0 {
+	changes := cp.File.Cluster.K0s.Changes(object, m.Config, nil)
+	if len(changes) == 0 {
 		return step.Step{}, nil
 	}
-	return m.ChangeConfig(object), lines
+	return m.ChangeConfig(object), changes
 }
 
 // eachWithSettings calls withSettings for controllers that are about to restart.
 func (r *Updater) eachWithSettings(hosts []plan.Host, paths ...string) (writes []step.Step, lines []string) {
 	for _, m := range r.cp.FindAll(hosts) {
-		write, changed := withSettings(r.cp, m, paths...)
-		writes, lines = append(writes, write), append(append(lines, changed...), m.Name()+": restart k0s")
+		write, changes := withSettings(r.cp, m, paths...)
+		for _, c := range changes {
+			lines = append(lines, fmt.Sprintf("%s: k0s.yaml: %s", m.Name(), c))
+		}
+		writes, lines = append(writes, write), append(lines, m.Name()+": restart k0s")
 	}
 	return writes, lines
 }

@@ -1,4 +1,4 @@
-package haupdate
+package execute
 
 import (
 	"context"
@@ -9,19 +9,32 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
-// confirm shows the changes and the consequences of a plan, and asks whether the plan may run.
-func (o *Options) confirm(ctx context.Context, e *execute.Executor, confirmer *cli.Confirmer, p plan.Plan,
-	changes string) error {
-	return e.Scope().Report.Prompt(func() error {
-		fmt.Fprint(confirmer.Out, changes)
-		execute.PrintConsequences(confirmer.Out, p)
-		if drains(p) {
-			fmt.Fprint(confirmer.Out, o.Losses())
+// Consequences returns what the user has to know before the plan runs, as lines.
+func Consequences(p plan.Plan) string {
+	var text strings.Builder
+	for _, c := range p.Consequences() {
+		text.WriteString(c.String() + "\n")
+	}
+	return text.String()
+}
+
+// Confirm shows a text about a plan that changes running hosts, and asks whether the plan may run. The text has to
+// include the consequences. The conditions can refuse before the question.
+func (e *Executor) Confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.Plan, text string,
+	conditions ...func() error) error {
+	return e.cp.Report.Prompt(func() error {
+		if fmt.Fprint(confirmer.Out, text); drains(p) {
+			fmt.Fprint(confirmer.Out, options.DrainLosses(e.Rollout.Drain))
 		}
-		if err := confirmLosses(ctx, confirmer, p.Losses(), o.ConfirmedReleases); err != nil {
+		for _, check := range conditions {
+			if err := check(); err != nil {
+				return err
+			}
+		}
+		if err := confirmLosses(ctx, confirmer, p.Losses(), e.Rollout.ConfirmedReleases); err != nil {
 			return err
 		}
 		return confirmer.Confirm(ctx, "Continue?", "rerun with --yes")

@@ -1,4 +1,4 @@
-package haupdate
+package execute
 
 import (
 	"io"

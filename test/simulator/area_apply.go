@@ -11,21 +11,44 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 )
 
-// updateArea has ha-update, with and without --restart. It's like the packages update and rollout.
-func updateArea() area {
+// applyArea has ha apply and ha restart, with the actions that other commands don't have. It's like the packages update
+// and rollout.
+func applyArea() area {
 	return area{
-		commands: map[string]func(*run, []string) plan.Goal{"ha-update": (*run).updateGoal},
+		commands: map[string]func(*run, []string) plan.Goal{"apply": (*run).applyGoal, "restart": (*run).restartGoal},
 		execute:  (*run).executeUpdate,
 		check:    (*run).checkUpdate,
 		random: func(s *scenario, c *cluster) []string {
-			if s.oneIn(2) {
-				s.tell("The user changes a setting for all hosts in %s.yaml.", c.name)
-				for _, h := range filter(c.file.hosts(), func(h *host) bool { return h.installed }) {
-					h.outdated = true
-				}
+			if s.oneIn(5) {
+				return []string{"restart"}
 			}
-			return pick(s, [][]string{{"ha-update"}, {"ha-update"}, {"ha-update", "--restart"}})
+			for range s.rand.IntN(5) {
+				pick(s, []func(*cluster){s.editFile, s.markForReset, s.changeSettings})(c)
+			}
+			return []string{"apply"}
 		},
+	}
+}
+
+func (s *scenario) changeSettings(c *cluster) {
+	c.file.upgrade = s.oneIn(2)
+	s.tell("The user changes a setting for all hosts in %s.yaml (a new version: %t).", c.name, c.file.upgrade)
+	for _, h := range filter(c.file.hosts(), func(h *host) bool { return h.installed }) {
+		h.outdated = true
+	}
+}
+
+// markForReset leaves the file with a controller, and with a host for the syncer.
+func (s *scenario) markForReset(c *cluster) {
+	f := &c.file
+	h := pick(s, slices.Concat(f.controllers, f.workers))
+	if f.leaves(h) {
+		return
+	}
+	f.leaving = with(f.leaving, h)
+	s.tell("The user adds `reset: true` to %s in %s.yaml.", h, c.name)
+	if s.oneIn(2) || len(f.staying(f.controllers)) == 0 || f.syncer && !f.canRunSyncer() {
+		s.addToFile(c, s.newHost(c, h.role))
 	}
 }
 
@@ -41,9 +64,26 @@ func (h *host) restoreSettings() {
 	}
 }
 
-func (r *run) updateGoal(args []string) plan.Goal {
-	r.complete, r.startsOver = r.observeDrift, slices.Contains(args, "--restart")
-	return plan.Update{Began: r.now, Restart: r.startsOver}
+func (r *run) applyGoal([]string) plan.Goal {
+	r.complete = r.observeDrift
+	return plan.Apply{Began: r.now}
+}
+
+func (r *run) restartGoal([]string) plan.Goal {
+	r.complete, r.startsOver, r.file.workers = r.observeDrift, true, nil
+	return plan.Restart{Began: r.now}
+}
+
+// checkMatches checks rule 6 after ha apply has succeeded.
+func (r *run) checkMatches() {
+	api := r.apiFor(r.cluster)
+	for _, h := range slices.Concat(r.file.controllers, r.file.workers) {
+		_, isMember := etcd.ByAddress(membersOf(api.data), h.address)
+		belongs := isMember || objectOf(api.data.nodes, h).host != nil
+		if r.file.leaves(h) && belongs || !r.file.leaves(h) && (!belongs || h.outdated || r.bypasses(h)) {
+			r.fail(converges, "ha apply has succeeded, but %s doesn't match the cluster file", h)
+		}
+	}
 }
 
 func (r *run) observeDrift(s *health.Snapshot) {
@@ -51,6 +91,12 @@ func (r *run) observeDrift(s *health.Snapshot) {
 		d := health.Drift{Running: h.running, Version: version, Repairable: differs && h.role == controller}
 		if differs {
 			d.Changes = append(d.Changes, "k0s.yaml")
+		}
+		if h.outdated {
+			d.Inherited = d.Changes
+		}
+		if h.outdated && r.file.upgrade {
+			d.Upgrade = "a local binary"
 		}
 		if h.previous != nil {
 			d.Changes = append(d.Changes, "finish an update")
@@ -90,6 +136,20 @@ func (r *run) executeUpdate(action plan.Action) error {
 	switch a := action.(type) {
 	case plan.UpdateControllers:
 		return inTurn(hosts, r.updateController)
+	case plan.StageK0s:
+		return r.visit(a)
+	case plan.BackUpBeforeUpgrade:
+		return r.ask(r.seed)
+	case plan.RestartControllers:
+		return inTurn(hosts, func(h *host) error {
+			r.handOver(h)
+			r.restarted = append(r.restarted, h)
+			return r.restart(h, h.config)
+		})
+	case plan.RestartDown:
+		return inTurn(filter(hosts, func(h *host) bool { return !h.serves() }), func(h *host) error {
+			return r.restartFailed(h, r.ask)
+		})
 	case plan.UpdateWorkers:
 		return inTurn(hosts, r.updateWorker)
 	case plan.RestartFailed:
@@ -97,7 +157,7 @@ func (r *run) executeUpdate(action plan.Action) error {
 			if h.serves() && slices.Contains(r.hostsOf(a.Down), h) {
 				return nil
 			}
-			return r.restartFailed(h)
+			return r.restartFailed(h, r.writeSettings)
 		})
 	case plan.ReviveAPI:
 		return inTurn(hosts, r.revive)
@@ -144,7 +204,7 @@ func (r *run) writeSettings(h *host) error {
 	return r.change(h, "write the settings", func() {
 		if h.outdated, h.installed = false, true; h.role == controller {
 			c := r.configFor(h)
-			if h.config.unicast { // only ha-join and ha-eject change the peers
+			if h.config.unicast { // only ha join and ha eject change the peers
 				c.peers, c.balances = h.config.peers, h.config.balances
 			}
 			h.config = c
@@ -203,7 +263,7 @@ func (r *run) updateWorker(h *host) error {
 		func() error { return r.dropSettings(h) })
 }
 
-func (r *run) restartFailed(h *host) error {
+func (r *run) restartFailed(h *host, write func(*host) error) error {
 	check := func(h *host) error {
 		if err := r.ask(h); err != nil || h.leader == nil {
 			return err
@@ -212,7 +272,7 @@ func (r *run) restartFailed(h *host) error {
 	}
 	return inOrder(
 		func() error { return check(h) },
-		func() error { return r.writeSettings(h) },
+		func() error { return write(h) },
 		func() error { return r.restartIf(h, check) },
 		func() error { return r.await(h, "runs etcd", func() bool { return h.etcdRuns }) })
 }

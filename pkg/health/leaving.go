@@ -1,0 +1,50 @@
+package health
+
+import (
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// DropRemoved leaves out the hosts with `reset: true` that no longer belong to the cluster. Their entries can stay in the
+// cluster file for a long time, while the machines are off, or used for something else. Until then, they're hosts like
+// any other. A removal deletes their objects last, so an interrupted one keeps them in the state.
+func (s *Snapshot) DropRemoved() {
+	s.Controllers = slices.DeleteFunc(s.Controllers, func(c Controller) bool { return c.Leaving && !s.hasController(c) })
+	s.Workers = slices.DeleteFunc(s.Workers, func(w Worker) bool { return w.Leaving && !s.hasWorker(w) })
+}
+
+// hasController reports whether etcd or an EtcdMember refers to the controller. If no member responds, etcd's files
+// count, and any controller with data may be a member.
+func (s *Snapshot) hasController(c Controller) bool {
+	members := s.Etcd.Members
+	if !s.Etcd.HasQuorum() {
+		var views []etcd.View
+		for _, other := range s.Controllers {
+			views = append(views, other.View(s.Etcd))
+		}
+		members = etcd.MembersIn(views...)
+	}
+	return slices.ContainsFunc(members, c.Runs) || len(members) == 0 && c.EtcdData ||
+		slices.ContainsFunc(s.Objects.EtcdMembers, func(o kube.EtcdMember) bool {
+			return c.Address.IsValid() && o.PeerAddress.Unmap() == c.Address
+		})
+}
+
+// hasWorker reports whether the worker has a Node, or could register one.
+func (s *Snapshot) hasWorker(w Worker) bool {
+	_, hasNode := s.NodeOf(w.Host)
+	ownership := s.Identity().Worker(w).Ownership
+	return hasNode && ownership != Foreign || w.Joined() && ownership == Ours
+}
+
+// checkLeaving reports the hosts that ha apply has yet to remove.
+func (d *diagnosis) checkLeaving() {
+	for _, h := range d.Hosts() {
+		if h.Leaving && d.writable() && !d.busy() {
+			f := finding(NotRemoved, Problem, h.Name, "the cluster still has "+theHosts+", despite `reset: true`")
+			d.findings.add(f.fix(d.command("To apply that", "apply")))
+		}
+	}
+}

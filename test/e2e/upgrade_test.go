@@ -45,7 +45,7 @@ func (s *site) upgrade(executable string) {
 		s.t.Fatal(err)
 	}
 	version := strings.TrimSpace(string(out))
-	s.apply(version, s.serve(executable))
+	s.applyPlan(version, s.serve(executable))
 	drained := map[string]string{}
 	s.eventually("all controllers run "+version, func(ctx context.Context) error {
 		nodes, err := s.api().ControlNodes(ctx)
@@ -97,8 +97,8 @@ func (s *site) serve(path string) string {
 	return "http://" + listener.Addr().String() + "/k0s"
 }
 
-// apply applies an autopilot Plan.
-func (s *site) apply(version, url string) {
+// applyPlan applies an autopilot Plan.
+func (s *site) applyPlan(version, url string) {
 	s.t.Helper()
 	nodes := make([]any, len(guide))
 	for i, name := range slices.Sorted(slices.Values(guide)) {

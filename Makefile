@@ -172,6 +172,11 @@ bench-update: build ## Measure ha apply under load, and with 200 simulated worke
 	$(GO) build -o $(BIN)/ ./test/lab/delay
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchUpdate ./test/e2e/
 
+.PHONY: bench-apply
+bench-apply: build ## Make one large edit under load, and measure a second run (10 minutes; K0S_BINARY and the newer K0S_UPGRADE)
+	$(GO) build -o $(BIN)/ ./test/lab/delay
+	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchApply ./test/e2e/
+
 .PHONY: bench-reboot
 bench-reboot: build ## Measure what clients notice while all hosts reboot (15 minutes)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchReboot ./test/e2e/

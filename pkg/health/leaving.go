@@ -11,12 +11,16 @@ import (
 // cluster file for a long time, while the machines are off, or used for something else. Until then, they're hosts like
 // any other. A removal deletes their objects last, so an interrupted one keeps them in the state.
 func (s *Snapshot) DropRemoved() {
-	s.Controllers = slices.DeleteFunc(s.Controllers, func(c Controller) bool { return c.Leaving && !s.hasController(c) })
+	if slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.Leaving }) {
+		s.Controllers = slices.DeleteFunc(slices.Clone(s.Controllers), func(c Controller) bool { // hasController reads the list
+			return c.Leaving && !s.hasController(c)
+		})
+	}
 	s.Workers = slices.DeleteFunc(s.Workers, func(w Worker) bool { return w.Leaving && !s.hasWorker(w) })
 }
 
-// hasController reports whether etcd or an EtcdMember refers to the controller. If no member responds, etcd's files
-// count, and any controller with data may be a member.
+// hasController reports whether etcd or an EtcdMember refers to the controller, or whether it still has this cluster's
+// data. Without a quorum, etcd's files count. If there are none either, any controller may be a member.
 func (s *Snapshot) hasController(c Controller) bool {
 	members := s.Etcd.Members
 	if !s.Etcd.HasQuorum() {
@@ -26,7 +30,9 @@ func (s *Snapshot) hasController(c Controller) bool {
 		}
 		members = etcd.MembersIn(views...)
 	}
-	return slices.ContainsFunc(members, c.Runs) || len(members) == 0 && c.EtcdData ||
+	cluster := s.Etcd.Views[s.Etcd.Leader()].Status.Cluster // a restored copy has another ID
+	hasData := cluster != 0 && c.View(s.Etcd).Status.Cluster == cluster && s.Identity().HasCA(c.CA)
+	return hasData || slices.ContainsFunc(members, c.Runs) || len(members) == 0 && (c.CA != "" || c.SSH != nil) ||
 		slices.ContainsFunc(s.Objects.EtcdMembers, func(o kube.EtcdMember) bool {
 			return c.Address.IsValid() && o.PeerAddress.Unmap() == c.Address
 		})

@@ -282,6 +282,7 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 		reasons = append(reasons, LeftOut(err))
 	}
 	for _, w := range s.Workers {
+		_, hasNode := s.NodeOf(w.Host)
 		reason := ""
 		switch {
 		case w.Leaving:
@@ -297,6 +298,8 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 			reason = w.ID + " still has other settings than the cluster file"
 		case isNewWorker(w) && HostOf(w.Host).In(last.Scope.Ignored):
 			reason = w.ID + " hasn't joined"
+		case !hasNode && !needsStart(w) && len(s.Objects.EtcdMembers) > 0: // otherwise, the objects are unknown
+			reason = fmt.Sprintf("%s has no Node: see `%s`", w.ID, s.Selection.Suggest("kubectl ha status"))
 		default:
 			continue
 		}

@@ -105,7 +105,7 @@ func (stage *Stage) checkOwnership(s *health.Snapshot, controllers []controller,
 	for _, c := range filter(controllers, controller.Isolated) {
 		stage.refuse(isolatedError(s, c))
 	}
-	for _, c := range filter(controllers, func(c controller) bool { return c.Leaving && !c.HasJoined() }) {
+	for _, c := range filter(controllers, func(c controller) bool { return c.Leaving && !c.HasJoined() && s.Etcd.HasQuorum() }) {
 		stage.refuse(fmt.Errorf("%s: it has `reset: true`, and its removal hasn't finished: run `%s`", c.ID,
 			s.Selection.Suggest("kubectl ha eject "+c.Name+" --edit-file=false")))
 	}

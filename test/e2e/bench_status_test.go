@@ -28,13 +28,6 @@ func TestBenchStatus(t *testing.T) {
 			s := s.in(t)
 			s.write(c.file)
 			s.mustInit()
-			s.awaitSettledNodes()
-			if r := s.run(t.Context(), haStatus, "-f", "cluster.yaml", "--wait=3m"); r.code != 0 {
-				t.Fatalf("the cluster isn't healthy:\n%s%s", r.stderr, r.stdout)
-			}
-			for _, h := range s.Hosts() {
-				s.delayPackets(h, *roundTrip, s.Subnet().Addr().Next()) // this machine is the gateway
-			}
 			s.measureIdleCommands()
 		})
 	}
@@ -42,6 +35,11 @@ func TestBenchStatus(t *testing.T) {
 
 func (s *site) measureIdleCommands() {
 	const runs = 5
+	s.awaitSettledNodes()
+	s.status(0, "-f", "cluster.yaml", "--wait=3m")
+	for _, h := range s.Hosts() {
+		s.delayPackets(h, *roundTrip, s.Subnet().Addr().Next()) // this machine is the gateway
+	}
 	ssh, err := exec.LookPath("ssh")
 	s.must(err)
 	file := []string{"-f", "cluster.yaml"}
@@ -55,6 +53,7 @@ func (s *site) measureIdleCommands() {
 		{name: "ha status", program: haStatus, args: append(file, "--request-timeout=1m"), limit: 2.5},
 		{name: "ha init", program: haInit, args: file, limit: 3},
 		{name: "ha apply", program: haApply, args: file, limit: 3},
+		{name: "its dry run", program: haApply, args: append(file, "--dry-run", "--exit-code"), limit: 3},
 	}
 	for range runs { // the commands take turns, so that a busy moment affects all of them
 		for i, c := range commands {

@@ -53,14 +53,18 @@ func (s *site) underLoad(act func()) apiload.Report {
 }
 
 // underLoadAt is like underLoad, for a load balancer that doesn't have to be the one in the kubeconfig.
-func (s *site) underLoadAt(balancer string, act func()) apiload.Report {
+func (s *site) underLoadAt(balancer string, act func(), changes ...func(*apiload.Config)) apiload.Report {
 	s.t.Helper()
 	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	config.Host = "https://" + net.JoinHostPort(balancer, "6443")
-	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
+	rates := apiload.Defaults(config)
+	for _, change := range changes {
+		change(&rates)
+	}
+	load, err := apiload.Start(s.t.Context(), rates)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -290,6 +290,9 @@ func (r *run) Execute(_ context.Context, p plan.Plan) error {
 	if r.use(stage.Scope); r.named != nil && r.named.owner == r.cluster {
 		r.named.outOfService = false
 	}
+	if stage.Removal != nil && r.file.leaves(r.find(stage.Removal.HostID)) { // the user has named it, too
+		r.find(stage.Removal.HostID).outOfService = false
+	}
 	r.rollbacks = nil
 	predictable := r.isPredictable()
 	if r.letsJoinsContinue() {

@@ -178,7 +178,11 @@ func (s *scenario) correctFile(c *cluster) {
 	if h := first(s.hosts, hasData); h != nil && !slices.ContainsFunc(c.file.controllers, hasData) {
 		s.addToFile(c, h)
 	}
-	if !slices.ContainsFunc(c.file.controllers, func(h *host) bool { return !h.lost }) {
+	exists := func(h *host) bool { return !h.lost }
+	if slices.ContainsFunc(c.file.controllers, exists) && !slices.ContainsFunc(c.file.staying(c.file.controllers), exists) {
+		s.addToFile(c, s.newHost(c, controller))
+	}
+	if !slices.ContainsFunc(c.file.controllers, exists) {
 		c.file.controllers, c.owed = nil, 0 // at most a removed member is left
 		for range 1 + s.rand.IntN(3) {
 			c.file.add(s.newHost(c, controller))

@@ -37,7 +37,7 @@ func TestFilesThatK0sctlApplies(t *testing.T) {
 		"a Windows worker":                        {clusterWith("    - {role: worker, winRM: {address: 10.10.0.31, password: x, useHTTPS: true}}\n", "{}"), "spec.hosts[1].winRM", ""},
 		"a Windows worker with SSH":               {clusterWith(worker+"os: windows}\n", "{}"), "spec.hosts[1].os", ""},
 		"a Windows controller":                    {clusterWith(controller+"os: windows}\n", "{}"), "", "spec.hosts[1].os workers"},
-		"a host that k0sctl removes":              {clusterWith(controller+"reset: true}\n", "{}"), "spec.hosts[1].reset", ""},
+		"a host that k0sctl removes":              {clusterWith(controller+"reset: true}\n", "{}"), "", ""},
 		"hooks":                                   {clusterWith(worker+"hooks: {connect: {after: [a]}, install: {before: [b, ], after: [c]}}}\n", "{}"), "", ""},
 		"hooks for a backup":                      {clusterWith(worker+"hooks: {backup: {before: [a]}}}\n", "{}"), "spec.hosts[1].hooks.backup.before", ""},
 		"k0s from a file on the host":             {clusterWith(worker+"k0sDownloadURL: 'file:///opt/k0s-%v'}\n", "{}"), "", ""},

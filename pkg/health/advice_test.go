@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"testing"
@@ -20,7 +21,7 @@ type adviceCase struct {
 
 const manual = "by hand"
 
-// beginning returns the first argument of the first action, such as "init" or "restart".
+// beginning returns the subcommand of the first action, such as "apply" or "start".
 func beginning(actions []Action) string {
 	switch {
 	case len(actions) == 0:
@@ -28,7 +29,7 @@ func beginning(actions []Action) string {
 	case len(actions[0].Command) == 0:
 		return manual
 	}
-	return actions[0].Command[1]
+	return cmp.Or(actions[0].name(), actions[0].Command[1])
 }
 
 func TestAdviceLeadsSomewhere(t *testing.T) {
@@ -76,7 +77,7 @@ func adviceCases() []adviceCase {
 		}}, manual, manual},
 		{situation{"a controller lacks a unicast peer", AddressDuplicate, func(s healthy) {
 			s.Endpoint.VirtualAddress = &VirtualAddress{By: K0sKeepalived, Holders: []string{"cp1", "cp2"}}
-		}}, manual, "init"},
+		}}, manual, "apply"},
 		{situation{"a reinstalled worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active"})
 			s.Workers[0].Server = ""
@@ -84,11 +85,11 @@ func adviceCases() []adviceCase {
 		{situation{"HAProxy lacks a server during an update", HAProxyOutdated, func(s healthy) {
 			s.Controllers[0].Unfinished.Update = true
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
-		}}, "init", ""},
+		}}, "apply", ""},
 		{situation{"HAProxy lacks a server during a reboot", HAProxyOutdated, func(s healthy) {
 			s.Objects.Maintenance.Reboot = kube.Reboot{Request: "ours", Updated: s.Taken}
 			s.eachServer(1, func(server *haproxy.ServerState) { server.Backend = "another" })
-		}}, "init", ""},
+		}}, "apply", ""},
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "join", ""},
@@ -97,16 +98,16 @@ func adviceCases() []adviceCase {
 		}}, "restart", ""},
 		{situation{"a worker without a Node uses a previous address", NodeNotReady, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active", Bypasses: true}, Server: "https://old", CA: s.CA()})
-		}}, "init", ""},
+		}}, "apply", ""},
 		{situation{"a worker uses a controller's previous address", NodeNotReady, func(s healthy) {
 			s.addWorker(kube.Node{}, Host{Service: "active", Bypasses: true})
-		}}, "init", ""},
+		}}, "apply", ""},
 		{situation{"the controller that a recovery was adding is no longer in the file", Interrupted, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{"192.0.2.9"}}
-		}}, "init", ""},
+		}}, "apply", ""},
 		{situation{"a recovery can't reach the API", Interrupted, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
-		}}, "recover", "init"},
+		}}, "recover", "apply"},
 		{situation{"a lost controller returns during a recovery", MemberRemoved, func(s healthy) {
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Joining: []string{s.Controllers[1].Target}}
 			s.removeMember(2)
@@ -178,7 +179,7 @@ func adviceCases() []adviceCase {
 		{situation{"the quorum is back after a recovery has stopped a member", Interrupted, func(s healthy) {
 			s.stop(2)
 			s.Controllers[2].Unfinished.Checkpoint = &k0s.Checkpoint{Survivor: s.member(2).ID, Unchanged: true}
-		}}, "init", "start"},
+		}}, "apply", "start"},
 		{situation{"only members that aren't in the file run", MemberUnlisted, func(s healthy) {
 			s.Controllers[0].Stored = new(s.Controllers[0].View(s.Etcd))
 			s.failEtcd(0, 1, 2)
@@ -205,7 +206,7 @@ func adviceCases() []adviceCase {
 		}}, manual, ""},
 		{situation{"ha init was interrupted before it configured keepalived", AddressUnassigned, func(s healthy) {
 			s.balancer().KeepalivedStopped = true
-		}}, "start", "init"},
+		}}, "start", "apply"},
 	}
 }
 

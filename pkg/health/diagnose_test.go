@@ -289,6 +289,7 @@ func situations() []situation {
 			s.stop(0)
 			s.Controllers[0].Unfinished.Checkpoint = &k0s.Checkpoint{Isolated: true}
 		}},
+		{"a controller has reset: true", NotRemoved, func(s healthy) { s.Controllers[2].Leaving = true }},
 		{"only a Lease is left", Interrupted, func(s healthy) { s.Objects.Interrupted = "init" }},
 		{"a Lease names another program", "", func(s healthy) { s.Objects.Interrupted = "delete nodes --all" }},
 		{"autopilot upgrades a controller", Upgrading, func(s healthy) {
@@ -482,7 +483,7 @@ func TestObstacles(t *testing.T) {
 	for _, c := range situations() {
 		s := c.snapshot(t)
 		var refused []string
-		for _, command := range []string{"init", "join", "apply", "eject"} {
+		for _, command := range []string{"init", "join", "apply", "restart", "reboot", "eject"} {
 			if len(Obstacles(s, command)) > 0 {
 				refused = append(refused, command)
 			}

@@ -186,7 +186,7 @@ func (d *diagnosis) differingCharts() Findings {
 	return Findings{f.detail(firstLines(lines)).fix(
 		byHand("List the charts that you want to keep in spec.extensions.helm.charts in the cluster file."),
 		d.command("To apply that list", "apply"),
-		d.command("If that changes nothing, k0s hasn't read the list yet", "restart"),
+		d.command("If that changes nothing, because k0s hasn't read the list yet", "restart"),
 	).otherwise(edit)}
 }
 

@@ -162,7 +162,7 @@ func ejectCases() map[string]ejectCase {
 		"it may run any member": {3, "renamed", none, func(d draft) {
 			d.crash(3)
 			c := d.cp(3)
-			c.Name, c.Stored, c.Address = "renamed", nil, netip.MustParseAddr("10.10.9.9")
+			c.ID, c.Name, c.Stored, c.Address = "renamed", "renamed", nil, netip.MustParseAddr("10.10.9.9")
 		}, want{"refuse", "which etcd member"}},
 
 		"replace a healthy one": {3, "cp1", by("cp4"), nil, want{

@@ -20,7 +20,7 @@ func joinCases() goalCases {
 			string(NodeNamesAreFree), "install-k0s(cp2 cp3 w2)", "join(cp2 cp3)", "add-to-load-balancer", "join-workers(w2)",
 			"clear-tokens", "await-workers", "verify", "!affects",
 		}},
-		"no cluster":        {0, 3, nil, []string{"refuse", "kubectl ha init"}},
+		"no cluster":        {0, 3, nil, []string{"refuse", "kubectl ha apply"}},
 		"k0s is stopped":    {1, 2, func(d draft) { d.stop(1) }, []string{"refuse", "systemctl start k0scontroller"}},
 		"k0s is starting":   {1, 2, func(d draft) { d.cp(1).Running = false }, []string{"refuse: cp1: `k0s status`"}},
 		"only new hosts":    {1, 2, func(d draft) { d.powerOff(1) }, []string{"refuse", "cp1: no route"}},

@@ -81,6 +81,18 @@ func both(first, second func(draft)) func(draft) {
 	}
 }
 
+// updating is Apply without the stages that add and remove hosts.
+type updating struct{}
+
+func (updating) next(s *health.Snapshot) Stage {
+	if stage, needed := (Apply{}).repair(s); needed {
+		return stage
+	}
+	stage := Apply{}.update(s)
+	stage.Diffs = diffsOf(s)
+	return stage
+}
+
 func updateCases() goalCases {
 	failure := &health.Cause{Kind: health.Failed, Text: "the reason"}
 	return goalCases{
@@ -101,8 +113,6 @@ func updateCases() goalCases {
 		"a setting for workers": withDrift(func(d draft) { d.Drift.Changes, d.Drift.WorkerConfig = aSetting, true },
 			"mark-workers(w1)", "update-clusterconfig", "update-workers(w1)", "!update-controllers"),
 		"only labels": withDrift(func(d draft) { d.Workers[0].Drift.NodeChanges = aSetting }, "update-nodes(w1)", "!update-workers"),
-		"a kubeconfig expires": withDrift(func(d draft) { d.Admins = []kube.Admin{{Expires: d.Taken}} },
-			"renew-kubeconfig", "!update-controllers"),
 
 		"a worker is off": withDrift(both(draft.changeSettings, draft.powerOffWorker),
 			"warn: w1", "update-controllers", "!update-workers", "!incomplete"),
@@ -114,7 +124,7 @@ func updateCases() goalCases {
 		"a worker is in maintenance": withDrift(both(draft.changeSettings, func(d draft) { d.markAs("w1", health.MaintenanceMark) }),
 			"ignored(w1)", "!update-workers"),
 		"a worker can't get the version": withDrift(both(draft.changeVersion, func(d draft) { d.Workers[0].Drift.BadVersion = failure }),
-			"incomplete:", "stage-k0s(cp1 cp2 cp3)", "!update-workers"),
+			"warn: the reason", "stage-k0s(cp1 cp2 cp3)", "!update-workers"),
 
 		"a controller can't get the version": withDrift(both(draft.changeVersion, func(d draft) { d.cp(1).Drift.BadVersion = failure }),
 			"refuse: the reason"),
@@ -127,10 +137,14 @@ func updateCases() goalCases {
 		"a controller is off":            withDrift(func(d draft) { d.powerOff(3) }, "refuse:", "cp3"),
 		"a controller is in maintenance": withDrift(func(d draft) { d.markAs("cp3", health.MaintenanceMark) }, "refuse: cp3"),
 		"autopilot":                      withDrift(func(d draft) { d.Objects.Upgrade = &health.Upgrade{} }, "refuse:"),
-		"no externalAddress":             withDrift(func(d draft) { d.cp(2).Bypasses = true }, "refuse: cp2", "init"),
+		"no externalAddress":             withDrift(func(d draft) { d.cp(2).Bypasses = true }, "refuse: cp2", "ha apply"),
 
 		"etcd is full": withDrift(func(d draft) { d.fillEtcd(128 << 20) },
-			"raise-quota(cp2 cp3 cp1)", "disarm-alarm", "stage 2", "verify", "!update-controllers"),
+			"raise-quota(cp2 cp3 cp1)", "disarm-alarm", "await-controllers", "!update-controllers"),
+		"certificates come before the quota": withDrift(func(d draft) {
+			d.fillEtcd(128 << 20)
+			d.expire(3)
+		}, "renew-certificates(cp3)", "stage 2", "raise-quota"),
 		"etcd has no limit":      withDrift(func(d draft) { d.fillEtcd(-1) }, "raise-quota"),
 		"the quota is too small": withDrift(func(d draft) { d.fillEtcd(64 << 20) }, "refuse:", "quota-backend-bytes"),
 		"no repair starts an isolated member": withDrift(func(d draft) {
@@ -153,18 +167,18 @@ func updateCases() goalCases {
 		}), "revive-api(cp2)", "stage 2", "update-controllers"),
 
 		"one has moved": withDrift(func(d draft) { d.moveTo(1, "10.10.9.9") },
-			"seed(cp2)", "begin-move(cp1)", "restart-moved(cp1)", "finish-move(cp1)", "stage 2", "verify"),
+			"seed(cp2)", "begin-move(cp1)", "restart-moved(cp1)", "verify-move", "finish-move(cp1)"),
 		"it has moved while out of service": withDrift(func(d draft) {
 			d.addObjects()
 			d.markAs("cp1", health.MaintenanceMark)
 			d.moveTo(1, "10.10.9.9")
-		}, "refuse: cp1", "--end-maintenance", "!begin-move"),
+		}, "refuse: cp1", "maintenance end", "!begin-move"),
 		"another one is out of service": withDrift(func(d draft) {
 			d.addObjects()
 			d.markAs("cp2", health.MaintenanceMark)
 			d.moveTo(1, "10.10.9.9")
 			d.Endpoint.Unicast = true
-		}, "seed(cp3)", "ignored(cp2)", "restart-moved(cp1)", "update-peers(cp1 cp3)", "stage 2", "refuse: cp2"),
+		}, "seed(cp3)", "ignored(cp2)", "restart-moved(cp1)", "update-peers(cp1 cp3)"),
 		"two have swapped": withDrift(func(d draft) {
 			d.moveTo(1, "10.10.3.2")
 			d.moveTo(3, "10.10.1.2")
@@ -188,28 +202,34 @@ func updateCases() goalCases {
 
 func restartCases() goalCases {
 	return goalCases{
-		"nothing differs": withDrift(nil, "update-controllers(cp2 cp3 cp1)", "!update-workers"),
+		"nothing differs":   withDrift(nil, "restart-controllers(cp2 cp3 cp1)", "!update-workers"),
+		"the settings stay": withDrift(draft.changeSettings, "restart-controllers(cp2 cp3 cp1)", "!update-"),
+		"a kubeconfig":      withDrift(func(d draft) { d.Admins = []kube.Admin{{Expires: d.Taken}} }, "renew-kubeconfig"),
 		"two have expired": withDrift(func(d draft) { d.expire(1, 2) },
-			"renew-certificates(cp1 cp2)", "stage 2", "update-controllers(cp3)"),
+			"renew-certificates(cp1 cp2)", "stage 2", "restart-controllers(cp3)"),
 		"an interrupted renewal": withDrift(func(d draft) { d.stop(2) }, "renew-certificates(cp2)"),
 		"two API servers have failed": withDrift(func(d draft) { d.failAPI(1, 2) },
-			"restart-failed(cp2 cp1)", "stage 2", "update-controllers(cp3)"),
-		"certificates come before the quota": withDrift(func(d draft) {
-			d.fillEtcd(128 << 20)
-			d.expire(3)
-		}, "renew-certificates(cp3)", "stage 2", "raise-quota", "stage 3"),
+			"restart-failed(cp2 cp1)", "stage 2", "restart-controllers(cp3)"),
 	}
 }
 
 func TestUpdate(t *testing.T) {
-	updateCases().run(t, Update{})
-	restartCases().run(t, Update{Restart: true})
-	goalCases{"expired certificates need --restart": withDrift(func(d draft) { d.expire(1, 2, 3) }, "refuse:", "--restart")}.
-		run(t, Update{})
+	updateCases().run(t, updating{})
+	goalCases{
+		"a kubeconfig expires": withDrift(func(d draft) { d.Admins = []kube.Admin{{Expires: d.Taken}} },
+			"renew-kubeconfig", "!update-controllers"),
+		"a worker can't get the version": withDrift(
+			both(draft.changeVersion, func(d draft) { d.Workers[0].Drift.BadVersion = &health.Cause{Text: "the reason"} }),
+			"stage-k0s(cp1 cp2 cp3)", "incomplete:", "the reason", "!update-workers"),
+	}.run(t, Apply{})
+}
+
+func TestRestart(t *testing.T) {
+	restartCases().run(t, Restart{})
 }
 
 func TestUpdateConverges(t *testing.T) {
-	for goal, cases := range map[Update]goalCases{{}: updateCases(), {Restart: true}: restartCases()} {
+	for goal, cases := range map[Goal]goalCases{updating{}: updateCases(), Restart{}: restartCases()} {
 		for name, c := range cases {
 			state := c.state()
 			p := Make(state, goal)
@@ -229,7 +249,7 @@ func TestUpdateConverges(t *testing.T) {
 
 // The user can't see the objects while the API is down, but the update after a repair has to run anyway.
 func TestUpdateAfterARepairIsForeseen(t *testing.T) {
-	goal := Update{Restart: true}
+	goal := Apply{}
 	broken := withDrift(both(draft.changeVersion, func(d draft) { d.expire(1, 2) })).state()
 	if unseen := Make(withDrift(draft.changeVersion).state(), goal).Unseen(Make(broken, goal)); len(unseen) > 0 {
 		t.Errorf("got %v", unseen)
@@ -257,7 +277,7 @@ func TestUnseenDiffs(t *testing.T) {
 			if change != nil {
 				change(d)
 			}
-			return Make(d.Snapshot, Update{})[0]
+			return Make(d.Snapshot, updating{})[0]
 		}
 		var got string
 		for _, unseen := range stageWith(c.after).UnseenDiffs(stageWith(c.before)) {
@@ -321,7 +341,7 @@ func TestLosses(t *testing.T) {
 			if d.Workers[0].Drift.Changes = aSetting; c.controllers.Repairable {
 				d.failAPI(1)
 			}
-			first := Make(d.Snapshot, Update{})[:1]
+			first := Make(d.Snapshot, updating{})[:1]
 			shown := slices.ContainsFunc(first.Consequences(), func(c Consequence) bool { return c.Risk == DeletesData })
 			if want := c.lost && helm; (len(first.Losses()) == 1) != want || shown != want {
 				t.Errorf("%s, Helm=%t: got %v, and %v", name, helm, first.Losses(), first.Consequences())

@@ -62,7 +62,7 @@ func TestJoinNeedsRunningControlPlane(t *testing.T) {
 		change func(w *machinetest.World)
 		says   []string
 	}{
-		"new hosts": {func(*machinetest.World) {}, []string{"found 1 problem", "kubectl ha init"}},
+		"new hosts": {func(*machinetest.World) {}, []string{"found 1 problem", "kubectl ha apply"}},
 		"control plane is down": {func(w *machinetest.World) {
 			w.ControlPlane("10.10.0.2")
 			w.Stop("10.10.0.2")

@@ -81,7 +81,7 @@ users:
 func TestWriteKubeconfig(t *testing.T) {
 	w := runningWorld(t)
 	path := filepath.Join(t.TempDir(), "kubeconfig")
-	k := Kubeconfig{Path: path, Context: "prod"}
+	k := kubeconfigFile{Path: path, Context: "prod"}
 	cp := observetest.New(t, w, nil, nil).Scope()
 	s := writeKubeconfig(cp, k)
 	machinetest.ExpectProblems(t, k.check(cp))
@@ -119,7 +119,9 @@ func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 	o := options.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
 	t.Chdir(t.TempDir())
 	o.Cluster, o.SSHUser = w.File, "ops"
-	kubeconfig := func() Kubeconfig { return Kubeconfig{Path: "kubeconfig", Context: "prod", ClusterFile: o.FileRecord()} }
+	kubeconfig := func() kubeconfigFile {
+		return kubeconfigFile{Path: "kubeconfig", Context: "prod", ClusterFile: o.FileRecord()}
+	}
 	cp := observetest.New(t, w, nil, nil).Scope()
 	if err := writeKubeconfig(cp, kubeconfig()).Run(t.Context()); err != nil {
 		t.Fatal(err)
@@ -169,7 +171,7 @@ func TestControllerCannotRecordAClusterFile(t *testing.T) {
 	if forged, err := cp.Seed.K0s.ExternalKubeconfig(t.Context()); err != nil || !strings.Contains(string(forged), "evil") {
 		t.Fatalf("the controller's kubeconfig isn't forged: %v", err)
 	}
-	k := Kubeconfig{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
+	k := kubeconfigFile{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
 	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -195,7 +197,7 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 	if err := os.Symlink(real, link); err != nil {
 		t.Fatal(err)
 	}
-	k := Kubeconfig{Path: link, Context: "prod", Merge: true}
+	k := kubeconfigFile{Path: link, Context: "prod", Merge: true}
 	cp := observetest.New(t, w, nil, nil).Scope()
 	machinetest.ExpectProblems(t, k.check(cp))
 	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
@@ -219,7 +221,7 @@ func TestMergeKeepsUserSettings(t *testing.T) {
 
 func TestMergeCreatesKubeconfig(t *testing.T) {
 	w := runningWorld(t)
-	k := Kubeconfig{Path: filepath.Join(t.TempDir(), ".kube", "config"), Context: "prod", Merge: true}
+	k := kubeconfigFile{Path: filepath.Join(t.TempDir(), ".kube", "config"), Context: "prod", Merge: true}
 	cp := observetest.New(t, w, nil, nil).Scope()
 	machinetest.ExpectProblems(t, k.check(cp))
 	if err := writeKubeconfig(cp, k).Run(t.Context()); err != nil {
@@ -234,29 +236,29 @@ func TestCheckKubeconfig(t *testing.T) {
 	mine := strings.NewReplacer("name: other", "name: prod", "https://other.example:6443", "https://10.10.4.10:6443")
 	for name, c := range map[string]struct {
 		text   string
-		change func(k *Kubeconfig)
+		change func(k *kubeconfigFile)
 		want   []string
 	}{
-		"no file":                          {"", func(*Kubeconfig) {}, nil},
-		"disabled":                         {otherKubeconfig, func(k *Kubeconfig) { k.Path = "" }, nil},
-		"same cluster":                     {mine.Replace(otherKubeconfig), func(*Kubeconfig) {}, nil},
-		"same cluster in another notation": {strings.ReplaceAll(mine.Replace(otherKubeconfig), "10.10.4.10", "[::ffff:10.10.4.10]"), func(*Kubeconfig) {}, nil},
-		"before there was a load balancer": {strings.ReplaceAll(adminKubeconfig(t, "https://10.10.1.2:6443", machinetest.CA), "local", "prod"), func(*Kubeconfig) {}, nil},
-		"another cluster":                  {otherKubeconfig, func(*Kubeconfig) {}, []string{"belongs to another cluster"}},
-		"merged with another cluster":      {otherKubeconfig, func(k *Kubeconfig) { k.Merge = true }, nil},
+		"no file":                          {"", func(*kubeconfigFile) {}, nil},
+		"disabled":                         {otherKubeconfig, func(k *kubeconfigFile) { k.Path = "" }, nil},
+		"same cluster":                     {mine.Replace(otherKubeconfig), func(*kubeconfigFile) {}, nil},
+		"same cluster in another notation": {strings.ReplaceAll(mine.Replace(otherKubeconfig), "10.10.4.10", "[::ffff:10.10.4.10]"), func(*kubeconfigFile) {}, nil},
+		"before there was a load balancer": {strings.ReplaceAll(adminKubeconfig(t, "https://10.10.1.2:6443", machinetest.CA), "local", "prod"), func(*kubeconfigFile) {}, nil},
+		"another cluster":                  {otherKubeconfig, func(*kubeconfigFile) {}, []string{"belongs to another cluster"}},
+		"merged with another cluster":      {otherKubeconfig, func(k *kubeconfigFile) { k.Merge = true }, nil},
 		"name is taken": {
-			strings.ReplaceAll(otherKubeconfig, "name: other", "name: prod"), func(k *Kubeconfig) { k.Merge = true },
+			strings.ReplaceAll(otherKubeconfig, "name: other", "name: prod"), func(k *kubeconfigFile) { k.Merge = true },
 			[]string{`its cluster "prod" has the server https://other.example:6443`},
 		},
-		"invalid kubeconfig": {"{", func(*Kubeconfig) {}, []string{"reading "}},
+		"invalid kubeconfig": {"{", func(*kubeconfigFile) {}, []string{"reading "}},
 		"no such directory": {
-			"", func(k *Kubeconfig) { k.Path = filepath.Join(k.Path, "none", "kubeconfig") },
+			"", func(k *kubeconfigFile) { k.Path = filepath.Join(k.Path, "none", "kubeconfig") },
 			[]string{"no such directory"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := runningWorld(t)
-			k := Kubeconfig{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
+			k := kubeconfigFile{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
 			if c.text != "" {
 				putFile(t, k.Path, c.text)
 			}

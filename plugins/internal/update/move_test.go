@@ -78,7 +78,7 @@ func TestFindAndCheckMoves(t *testing.T) {
 			hosts := observetest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 			cp, state := hosts.Scope(), hosts.State()
 			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp), node.Options{})
-			p := plan.Make(state, plan.Update{})
+			p := plan.Make(state, plan.Apply{})
 			a, moves := plan.Find[plan.MoveMembers](p)
 			if c.problem != "" {
 				problems := append(p[0].Problems, r.CheckMoves(t.Context(), p)...)

@@ -50,7 +50,7 @@ func (g Apply) next(s *health.Snapshot) Stage {
 			return g.complete(s, stage, false)
 		}
 	}
-	return g.complete(s, g.setUp(s), true)
+	return g.complete(s, setUpAll(s), true)
 }
 
 // complete makes a stage a part of this goal. If nothing else is needed, the stage ends the plan.
@@ -68,7 +68,7 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 func (g Apply) repair(s *health.Snapshot) (Stage, bool) {
 	stage, needed := firstRepair(s, renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI)
 	_, removes := g.removeBrokenController(s)
-	if lacksBalancers(s) && (needed || removes || health.NeedsRepair(s) && !g.canSetUp(s)) {
+	if lacksBalancers(s) && (needed || removes || health.NeedsRepair(s) && !canSetUp(s)) {
 		return setUpBalancers(s), true
 	}
 	return stage, needed
@@ -189,7 +189,7 @@ func (g Apply) unblockWithUpdate(s *health.Snapshot) (Stage, bool) {
 		return Stage{}, false
 	}
 	stage := g.update(s)
-	return stage, !g.hasSetUp() && (len(stage.Problems) == 0 || !g.canSetUp(s))
+	return stage, !g.hasSetUp() && (len(stage.Problems) == 0 || !canSetUp(s))
 }
 
 // setUpFirst adds the new controllers, and repairs the load balancers, because the later stages need them.
@@ -198,12 +198,10 @@ func (g Apply) setUpFirst(s *health.Snapshot) (Stage, bool) {
 	if g.hasSetUp() || !hasLaterStage {
 		return Stage{}, false
 	}
-	// A load balancer that's down doesn't prevent the later stages, as long as it no longer serves clients.
-	hasWork := func(c controller) bool { return !isReady(c, s.Etcd.Members) || c.Bypasses }
-	if len(balancersDown(s)) > 0 && !slices.ContainsFunc(reachable(s), hasWork) {
+	if len(balancersDown(s)) > 0 && !slices.ContainsFunc(reachable(s), isNotReady(s)) { // the later stages do without it
 		return Stage{}, false
 	}
-	return g.setUp(s), true
+	return setUpAll(s), true
 }
 
 // updateOnce doesn't repeat an update that has continued without some workers.
@@ -221,16 +219,20 @@ func (g Apply) joinPostponedWorkers(s *health.Snapshot) (Stage, bool) {
 	if _, tried := Find[JoinWorkers](g.done[max(0, len(g.done)-1):]); !waits || tried {
 		return Stage{}, false
 	}
-	return g.setUp(s), true
+	return setUpAll(s), true
 }
 
-// setUp is like Init. While the controllers have yet to be updated, new ones get the running version and settings, and
+// setUpAll is like Init. While the controllers have yet to be updated, new ones get the running version and settings, and
 // new workers wait.
-func (g Apply) setUp(s *health.Snapshot) Stage {
+func setUpAll(s *health.Snapshot) Stage {
 	if problems := obstacles(s, "init"); len(problems) > 0 {
 		return refuse(problems...)
 	}
 	upgrading := slices.ContainsFunc(reachable(s), func(c controller) bool { return upgrades(c.Drift) })
+	// Like ha join, it can do without a load balancer that no longer serves clients.
+	if len(balancersDown(s)) > 0 && s.Etcd.HasQuorum() && !upgrading {
+		return grow(s, func(controller) bool { return true })
+	}
 	var postponed []worker
 	if upgrading || ChangesWorkerConfig(s) {
 		postponed = newWorkers(s)
@@ -243,15 +245,16 @@ func (g Apply) setUp(s *health.Snapshot) Stage {
 			stage.Actions[i] = install
 		}
 	}
-	if len(balancersDown(s)) > 0 && len(g.done) > 0 { // the earlier stages have done without them
-		return Stage{Last: true, Scope: stage.Scope, Actions: []Action{VerifyCluster{}}}
-	}
 	return stage
 }
 
-func (g Apply) canSetUp(s *health.Snapshot) bool {
-	stage := g.setUp(s)
+func canSetUp(s *health.Snapshot) bool {
+	stage := setUpAll(s)
 	return len(stage.Problems) == 0 && stage.Last
+}
+
+func isNotReady(s *health.Snapshot) func(controller) bool {
+	return func(c controller) bool { return !isReady(c, s.Etcd.Members) }
 }
 
 func balancersDown(s *health.Snapshot) []error {
@@ -264,7 +267,7 @@ func (g Apply) hasSetUp() bool { return slices.ContainsFunc(g.done, Stage.setsUp
 // sinceSetUp returns the stages after the first one that has set up the cluster. If there's none, it returns all.
 func (g Apply) sinceSetUp() Plan { return g.done[slices.IndexFunc(g.done, Stage.setsUp)+1:] }
 
-func (stage Stage) setsUp() bool { return slices.Contains(stage.Actions, Action(Syncer)) }
+func (stage Stage) setsUp() bool { return slices.Contains(stage.Actions, Action(AwaitWorkers{})) }
 
 func (stage Stage) updates() bool { return slices.Contains(stage.Checks, SettingsAreValid) }
 

@@ -53,12 +53,16 @@ type Consequence struct {
 	Subjects []string `json:"subjects"`
 }
 
-// Append adds a change to one subject. It combines subjects that change in the same way.
+// Append adds a change to one subject. It combines subjects that change in the same way, and sorts by action.
 func (p *Preview) Append(action Action, subject string, details ...drift.Change) {
 	i := slices.IndexFunc(p.Changes, func(c Change) bool { return c.Action == action && slices.Equal(c.Details, details) })
 	switch {
 	case i < 0:
 		p.Changes = append(p.Changes, Change{action, []string{subject}, details})
+		order := []Action{Repair, Add, Remove, Update}
+		slices.SortStableFunc(p.Changes, func(a, b Change) int {
+			return slices.Index(order, a.Action) - slices.Index(order, b.Action)
+		})
 	case !slices.Contains(p.Changes[i].Subjects, subject):
 		p.Changes[i].Subjects = append(p.Changes[i].Subjects, subject)
 	}

@@ -136,7 +136,11 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hainit, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hajoin, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/haeject, desc: commands don't import each other}
-            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/haupdate, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/haapply, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hakubeconfig, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hareboot, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/harestart, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hamaintenance, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hastatus, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/habackup, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/harecover, desc: commands don't import each other}

@@ -11,7 +11,8 @@ spec:
     Sets up a highly available k0s control plane behind HAProxy, over SSH. It uses
     the same cluster file as cfctl and k0sctl. It can also make a single running
     controller, or a cluster from another tool, highly available.
-    If the command is interrupted, run it again to finish.
+    If the command is interrupted, run it again to finish. For later changes,
+    such as upgrades, install the plugin "ha", and run "kubectl ha apply".
   caveats: |
     The plugin connects to hosts over SSH, with the same keys and known_hosts as ssh.
     For shell completion, see

@@ -10,7 +10,8 @@ spec:
   description: |
     Sets up, changes, checks, backs up and recovers a highly available k0s control
     plane, over SSH. It uses the same cluster file as cfctl and k0sctl.
-    This plugin has all commands of kubectl-ha, such as "kubectl ha init".
+    This plugin has all commands of kubectl-ha, such as "kubectl ha apply",
+    which makes the cluster match the file.
   caveats: |
     The plugin connects to hosts over SSH, with the same keys and known_hosts as ssh.
     For shell completion, see

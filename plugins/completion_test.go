@@ -12,13 +12,9 @@ import (
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/kubectl-ha/kubectl-ha/plugins/etcdmembers"
-	"github.com/kubectl-ha/kubectl-ha/plugins/habackup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/haeject"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hainit"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hajoin"
-	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
-	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hamaintenance"
+	"github.com/kubectl-ha/kubectl-ha/plugins/hareboot"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 )
 
@@ -26,8 +22,8 @@ import (
 func TestOnlyFileFlagsSuggestFiles(t *testing.T) {
 	t.Setenv("KUBECONFIG", filepath.Join(t.TempDir(), "none"))
 	seen := map[string]bool{}
-	for _, create := range []func(genericiooptions.IOStreams) *cobra.Command{hainit.New, hajoin.New, haeject.New, hastatus.New, habackup.New, harecover.New, etcdmembers.New} {
-		command := create(genericiooptions.NewTestIOStreamsDiscard())
+	for i, command := range Commands(genericiooptions.NewTestIOStreamsDiscard()) {
+		create := func(streams genericiooptions.IOStreams) *cobra.Command { return Commands(streams)[i] }
 		for _, c := range append(command.Commands(), command) {
 			var path []string
 			if c != command {
@@ -41,7 +37,7 @@ func TestOnlyFileFlagsSuggestFiles(t *testing.T) {
 				switch flag.Name {
 				case "filename":
 					want = ":8" // ShellCompDirectiveFilterFileExt
-				case "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "snapshot", "from-backup", "output-file":
+				case "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "snapshot", "from-backup", "output-file", "plan":
 					want = ":0" // ShellCompDirectiveDefault, which suggests files
 				}
 				seen[flag.Name] = true
@@ -63,7 +59,7 @@ func TestOnlyFileFlagsSuggestFiles(t *testing.T) {
 	}
 }
 
-func TestReplaceWithSuggestsHostsFromTheFile(t *testing.T) {
+func TestHostsFromTheFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.yaml")
 	if err := os.WriteFile(file, []byte(`apiVersion: k0sctl.k0sproject.io/v1beta1
 kind: Cluster
@@ -72,12 +68,24 @@ spec:
     - {role: controller, hostname: cp1, ssh: {address: 10.10.0.2}}
     - {role: controller, hostname: cp2, ssh: {address: 10.10.1.2}}
     - {role: worker, hostname: w1, ssh: {address: 10.10.20.2}}
+---
+apiVersion: kubectl-ha.io/v1alpha1
+kind: LoadBalancer
+spec:
+  hosts: [{ssh: {address: 10.10.4.10}}]
 `), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	got, _ := completed(t, haeject.New, "cp1", "-f", file, "--replace-with", "")
 	if want := []string{"cp2\t10.10.1.2"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+	got, _ = completed(t, hareboot.New, "-f", file, "cp1", "")
+	if want := []string{"10.10.4.10\tload balancer", "cp2\t10.10.1.2", "w1\t10.10.20.2"}; !slices.Equal(got, want) {
+		t.Errorf("reboot: got %q, want %q", got, want)
+	}
+	if got, _ = completed(t, hamaintenance.New, "end", "-f", file, "w"); !slices.Equal(got, []string{"w1\t10.10.20.2"}) {
+		t.Errorf("maintenance: got %q", got)
 	}
 }
 

@@ -18,25 +18,24 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// walk calls visit with each command of each plugin, and the arguments that select it in the plugin.
-func walk(visit func(p plugin, command *cobra.Command, args []string)) {
-	for _, p := range all() {
-		var descend func(*cobra.Command, []string)
-		descend = func(command *cobra.Command, args []string) {
-			visit(p, command, args)
-			for _, child := range command.Commands() {
-				descend(child, append(slices.Clone(args), child.Name()))
-			}
+// walk calls visit with each command and subcommand, and the arguments of `kubectl ha` that select it.
+func walk(visit func(command *cobra.Command, args []string)) {
+	var descend func([]*cobra.Command, []string)
+	descend = func(commands []*cobra.Command, parents []string) {
+		for _, command := range commands {
+			args := append(slices.Clone(parents), command.Name())
+			visit(command, args)
+			descend(command.Commands(), args)
 		}
-		descend(p.create(genericiooptions.NewTestIOStreamsDiscard()), nil)
 	}
+	descend(Commands(genericiooptions.NewTestIOStreamsDiscard()), nil)
 }
 
-// walkConnecting is like walk, without the command that only prints a script.
-func walkConnecting(visit func(p plugin, command *cobra.Command, args []string)) {
-	walk(func(p plugin, command *cobra.Command, args []string) {
-		if command.CommandPath() != "kubectl ha reset script" {
-			visit(p, command, args)
+// walkConnecting is like walk, without the commands that only print a script or need a subcommand.
+func walkConnecting(visit func(command *cobra.Command, args []string)) {
+	walk(func(command *cobra.Command, args []string) {
+		if name := command.Name(); name != "script" && name != "maintenance" {
+			visit(command, args)
 		}
 	})
 }
@@ -44,7 +43,7 @@ func walkConnecting(visit func(p plugin, command *cobra.Command, args []string))
 func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 	type use struct{ command, meaning string }
 	first := map[string]use{}
-	walk(func(_ plugin, command *cobra.Command, _ []string) {
+	walk(func(command *cobra.Command, _ []string) {
 		check := func(flag *pflag.Flag) {
 			description := flag.Usage
 			if flag.Name == "output" { // the formats differ
@@ -73,7 +72,7 @@ func TestAFlagMeansTheSameEverywhere(t *testing.T) {
 
 func TestAllCommandsReachHostsInTheSameWay(t *testing.T) {
 	shared := strings.Fields("filename lb kubeconfig ssh-key ssh-user ssh-port ssh-config request-timeout verbose")
-	walkConnecting(func(_ plugin, command *cobra.Command, _ []string) {
+	walkConnecting(func(command *cobra.Command, _ []string) {
 		for _, name := range shared {
 			if command.Flag(name) == nil {
 				t.Errorf("%s has no --%s", command.CommandPath(), name)
@@ -87,8 +86,8 @@ func TestCommandsAcceptTheFlagsThatWeSuggest(t *testing.T) {
 	for _, name := range strings.Fields("kubeconfig context cluster user data-dir ssh-key ssh-user ssh-port ssh-config") {
 		selection.Flags = append(selection.Flags, "--"+name, "1")
 	}
-	walkConnecting(func(p plugin, command *cobra.Command, args []string) {
-		line := selection.Command(p.name, args...)
+	walkConnecting(func(command *cobra.Command, args []string) {
+		line := selection.Command(args[0], args[1:]...)
 		if err := command.ParseFlags(line[2+len(args):]); err != nil {
 			t.Errorf("%s: %v", line, err)
 		}
@@ -101,15 +100,16 @@ func TestCommandsAcceptTheFlagsThatWeSuggest(t *testing.T) {
 func TestHelpFitsAndHasTheUsersSpelling(t *testing.T) {
 	byKubectl := install(t, "kubectl", "kubectl-ha")
 	mention := regexp.MustCompile(`kubectl[\s-](ha[\s-][a-z]+|etcd-members)`)
-	walk(func(p plugin, _ *cobra.Command, args []string) {
-		for spelling, start := range map[string][]string{
-			"^kubectl (ha-|etcd-members)": {p.program()},
-			"^kubectl ha ":                {byKubectl, p.short},
-			"^kubectl-ha ":                {"kubectl-ha", p.short},
-		} {
-			line := slices.Concat(start, args, []string{"--help"})
+	walk(func(_ *cobra.Command, args []string) {
+		starts := map[string][]string{"^kubectl ha ": {byKubectl, args[0]}, "^kubectl-ha ": {"kubectl-ha", args[0]}}
+		if plugin, separate := separatePlugins()[args[0]]; separate {
+			const spelling = "^kubectl (ha-(init|join|eject)|etcd-members|ha (apply|status|backup|recover|reset))$"
+			starts[spelling] = []string{"kubectl-" + strings.ReplaceAll(plugin, "-", "_")}
+		}
+		for spelling, start := range starts {
+			line := slices.Concat(start, args[1:], []string{"--help"})
 			streams, _, out, _ := genericiooptions.NewTestIOStreams()
-			if code := Main(line, streams); code != cli.ExitDone || !strings.Contains(out.String(), "\nCluster flags:\n") {
+			if code := Main(line, streams); code != cli.ExitDone || !strings.Contains(out.String(), "\nGeneral flags:\n") {
 				t.Errorf("%s: exit code %d, and the flags must be grouped:\n%s", line, code, out)
 			}
 			for text := range strings.SplitSeq(out.String(), "\n") {

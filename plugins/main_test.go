@@ -12,13 +12,15 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
 func TestProgramNameSelectsTheCommand(t *testing.T) {
 	for program, want := range map[string]string{
-		"kubectl-ha_init": "kubectl ha init", "/opt/krew/bin/kubectl-ha_join": "kubectl ha join",
-		"kubectl-ha_eject.exe":   "kubectl ha eject",
-		"./kubectl-etcd_members": "kubectl ha etcd-members", "kubectl-ha": "kubectl-ha", "renamed": "renamed",
+		"kubectl-ha_init": "kubectl ha-init", "/opt/krew/bin/kubectl-ha_join": "kubectl ha-join",
+		"kubectl-ha_eject.exe":   "kubectl ha-eject",
+		"./kubectl-etcd_members": "kubectl etcd-members", "kubectl-ha": "kubectl-ha",
+		"kubectl-ha_status": "kubectl-ha_status", "renamed": "renamed",
 	} {
 		if got := choose(program, genericiooptions.NewTestIOStreamsDiscard()).DisplayName(); got != want {
 			t.Errorf("%s runs %q, want %q", program, got, want)
@@ -85,6 +87,12 @@ func TestFirstArgumentSelectsTheCommand(t *testing.T) {
 	if code := Main([]string{"kubectl-ha", "int"}, streams); code != cli.ExitUsage || !strings.Contains(errOut.String(), `"int"`) {
 		t.Errorf("an unknown command: exit code %d, %s", code, errOut)
 	}
+}
+
+func TestHelpGroupsTheCommands(t *testing.T) {
+	streams, _, out, _ := genericiooptions.NewTestIOStreams()
+	Main([]string{install(t, "kubectl", "kubectl-ha"), "--help"}, streams)
+	golden.Compare(t, "help", out.String())
 }
 
 func TestErrorsAreFiltered(t *testing.T) {

@@ -176,7 +176,7 @@ tests:
           - exp_labels: {load_balancer: '10.10.4.10:22', severity: warning}
             exp_annotations:
               summary: The health check certificate of HAProxy on 10.10.4.10:22 expires in less than 30 days
-              description: 'To renew it, run: kubectl ha init -f FILE'
+              description: 'To renew it, run: kubectl ha apply -f FILE'
 
   - name: an etcd member grows to 85% of the quota after ten minutes, and the user raises the quota after thirty
     interval: 30s
@@ -194,5 +194,5 @@ tests:
               summary: etcd has reached 85% of its quota
               description: >-
                 To see what to do, run: kubectl ha status -f FILE.
-                If you have already raised the quota, run: kubectl ha init -f FILE
+                If you have already raised the quota, run: kubectl ha apply -f FILE
       - {eval_time: 31m, alertname: EtcdAlmostFull}

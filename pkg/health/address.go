@@ -11,7 +11,7 @@ type Assigner int
 
 // The address can move between load balancers, or between controllers.
 const (
-	BalancersKeepalived Assigner = iota // keepalived that ha init set up on the load balancers
+	BalancersKeepalived Assigner = iota // keepalived that we set up on the load balancers
 	K0sKeepalived                       // keepalived that k0s runs on the controllers
 	UsersKeepalived                     // keepalived or kube-vip that the user runs on the controllers
 )

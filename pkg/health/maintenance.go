@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Values of kube.DrainAnnotation while ha apply has taken a host out of service.
+// Values of kube.DrainAnnotation while ha maintenance or ha reboot has taken a host out of service.
 const (
 	MaintenanceMark = "kubectl ha maintenance start"
 	RebootMark      = "kubectl ha reboot"
@@ -14,7 +14,7 @@ const (
 // BootTime is how long a server may take to reboot.
 const BootTime = 20 * time.Minute
 
-// OutOfService reports whether a value of kube.DrainAnnotation is from ha apply.
+// OutOfService reports whether a value of kube.DrainAnnotation is from ha maintenance or ha reboot.
 func OutOfService(mark string) bool { return mark == MaintenanceMark || mark == RebootMark }
 
 // MemberMark returns a controller's value of kube.DrainAnnotation. Without an EtcdMember, found is false.
@@ -104,13 +104,13 @@ func BalancersInMaintenance(s *Snapshot, addresses []string) Findings {
 	return findings
 }
 
-// ControllerOutOfService reports whether ha apply has taken the controller out of service.
+// ControllerOutOfService reports whether ha maintenance or ha reboot has taken the controller out of service.
 func (s *Snapshot) ControllerOutOfService(c Controller) bool {
 	mark, _ := s.MemberMark(c)
 	return OutOfService(mark)
 }
 
-// WorkerOutOfService reports whether ha apply has taken the worker out of service.
+// WorkerOutOfService reports whether ha maintenance or ha reboot has taken the worker out of service.
 func (s *Snapshot) WorkerOutOfService(w Worker) bool {
 	n, _ := s.NodeOf(w.Host)
 	return OutOfService(n.DrainedBy)

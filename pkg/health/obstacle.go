@@ -41,7 +41,7 @@ func Obstacles(s *Snapshot, command string) Findings {
 	})
 }
 
-// NeedsRepair reports whether a controller has a problem that ha eject, ha recover or ha apply can solve. These commands
+// NeedsRepair reports whether a controller has a problem that one of the commands below can solve. These commands
 // need a load balancer that's set up, unless they restore a backup.
 func NeedsRepair(s *Snapshot) bool {
 	repairs := []string{"eject", "recover", "apply", "restart", "maintenance"}

@@ -88,7 +88,7 @@ func balancerProblems(s *health.Snapshot) []error {
 	return problems
 }
 
-// balancersOutOfService returns a problem for each load balancer that ha apply has taken out of service.
+// balancersOutOfService returns a problem for each load balancer that is out of service.
 func balancersOutOfService(s *health.Snapshot) []error { return balancersInMaintenance(s).Errors() }
 
 func balancersInMaintenance(s *health.Snapshot) health.Findings {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -15,7 +16,7 @@ import (
 const long = `Show the control plane's etcd members, and how many failures etcd tolerates.
 
 Without -f, the command finds the controllers through your kubeconfig. Subcommands that change something need a cluster
-file. Without -f, they use the one that kubectl ha init has recorded in your kubeconfig's context.`
+file. Without -f, they use the one that is recorded in your kubeconfig's context.`
 
 const example = `  # Show the members of the current kubeconfig's cluster
   kubectl ha etcd-members
@@ -35,34 +36,32 @@ const example = `  # Show the members of the current kubeconfig's cluster
 // New returns the command. Results go to streams.Out, warnings and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:               "etcd-members",
-		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl ha etcd-members"},
-		Short:             "Show and maintain the control plane's etcd members",
-		Long:              long,
-		Example:           example,
-		SilenceErrors:     true,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		Args:              arguments(0, 0, "see --help for the commands"),
+	command := cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "etcd-members",
+		Short:   "Show and maintain the control plane's etcd members",
+		Long:    long,
+		Example: example,
+		Args:    arguments(0, 0, "see --help for the commands"),
 		RunE: o.read(func(command *cobra.Command, _ []string) error {
 			return o.Run(command.Context())
 		}),
-	}
-	flags := command.Flags()
+	})
 	cli.AddOutput(command, &o.Output, outputs())
-	cli.AddWatch(flags, &o.Watch, &o.Interval)
-	flags.BoolVar(&o.SSH, "ssh", o.SSH, "connect to the members over SSH; if false, show the EtcdMember objects instead")
 	shared := command.PersistentFlags()
 	o.AddClusterFlags(shared)
 	o.AddKubeFlags(shared)
 	o.AddDataDir(shared)
 
-	cli.AddVersion(command)
-	cli.AddHelp(command)
 	command.AddCommand(completion.Member(newRemove(o)), completion.Member(newPromote(o)),
 		completion.Member(newMoveLeader(o)))
 	command.AddCommand(newSnapshot(o), newDefrag(o), newAlarms(o))
 	return command
+}
+
+// addFlags adds the flags that the subcommands lack.
+func (o *Options) addFlags(flags *pflag.FlagSet) {
+	cli.AddWatch(flags, &o.Watch, &o.Interval)
+	flags.BoolVar(&o.SSH, "ssh", o.SSH, "connect to the members over SSH; if false, show the EtcdMember objects instead")
 }
 
 // runFunc is what cobra calls to run a command.

@@ -54,7 +54,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.DeleteData, "delete-data", false, "with --yes, allow removing hosts, which deletes their data")
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
 		"remove a host even if it runs, but SSH fails; then reset it yourself")
-	flags.StringVarP(&o.Output, "output", "o", "", "with --dry-run, print the plan in another format: json")
+	flags.StringVarP(&o.Output, "output", "o", "", "output format: json, for the plan of --dry-run")
 	flags.BoolVar(&o.ExitCode, "exit-code", false, "with --dry-run, exit with 5 if the cluster doesn't match the file")
 	flags.StringVar(&o.Plan, "plan", "", "refuse to do anything that isn't in this plan from --dry-run -o json")
 }

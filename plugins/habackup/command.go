@@ -19,7 +19,7 @@ To encrypt it, write it to standard output.
 
 The backup comes from the most up-to-date controller that's reachable. This also works if etcd has lost its quorum.
 
-Without -f, the command uses the cluster file that kubectl ha init has recorded in your kubeconfig's context.`
+Without -f, the command uses the cluster file that is recorded in your kubeconfig's context.`
 
 const example = `  # Back up the control plane to a file in the current directory
   kubectl ha backup -f cluster.yaml
@@ -36,20 +36,14 @@ const example = `  # Back up the control plane to a file in the current director
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:               "backup [-f FILE] [--output-file BACKUP]",
-		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:             "Back up the control plane",
-		Long:              long,
-		Example:           example,
-		SilenceErrors:     true,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		Args:              cli.NoArguments,
-		RunE:              func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
-	}
-	cli.AddVersion(command)
-	cli.AddHelp(command)
-	o.addFlags(command.Flags())
+	command := cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "backup [-f FILE] [--output-file BACKUP]",
+		Short:   "Back up the control plane",
+		Long:    long,
+		Example: example,
+		Args:    cli.NoArguments,
+		RunE:    func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
+	})
 	command.AddCommand(newVerify(streams), newList(streams), newSchedule(streams), newUnschedule(streams))
 	return command
 }

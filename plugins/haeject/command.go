@@ -27,7 +27,7 @@ is removed.
 
 If NODE is a worker, the command drains it, resets k0s on the host, and deletes the Node.
 
-Without -f, the command uses the cluster file that kubectl ha init has recorded in your kubeconfig's context. If the
+Without -f, the command uses the cluster file that is recorded in your kubeconfig's context. If the
 command is interrupted, run it again to finish.`
 
 const example = `  # Remove the controller cp3

@@ -48,7 +48,7 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 		"host that takes NODE's place, as [USER@]HOST[:PORT]")
 	flags.BoolVar(&o.AllowSingle, "allow-single", false, "continue even if only one controller would remain")
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
-		"continue even if NODE runs, but SSH fails; then reset it yourself")
+		"remove a host even if it runs, but SSH fails; then reset it yourself")
 	flags.BoolVar(&o.AllowUnhealthy, "allow-unhealthy", false,
 		"continue even if other controllers are down, if the quorum holds")
 	flags.BoolVar(&o.KeepData, "keep-data", false, "stop and disable k0s on the host, but keep its data")

@@ -19,7 +19,7 @@ Without HOST, the command adds every host in the cluster file that hasn't joined
 hosts. A host that isn't in the file gets the settings that the hosts with its role have in common, and the command
 adds it to the file.
 
-Without -f, the command uses the cluster file that kubectl ha init has recorded in your kubeconfig's context.
+Without -f, the command uses the cluster file that is recorded in your kubeconfig's context.
 
 New controllers get your files in k0s's manifests folder from the other controllers.
 

@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/execute"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
@@ -64,7 +65,7 @@ func subcommand(name, text string, host *string, o subcommandOptions) *cobra.Com
 		RunE: func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
 	}
 	o.addFlags(command.Flags())
-	return command
+	return completion.AnyHost(command)
 }
 
 type startOptions struct {

@@ -6,6 +6,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/completion"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
 )
 
@@ -26,7 +27,7 @@ const example = `  # Install updates on all hosts, and reboot those that need it
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	return cli.NewCommand(o.addFlags, &cobra.Command{
+	return completion.AnyHosts(cli.NewCommand(o.addFlags, &cobra.Command{
 		Use:     "reboot [HOST...] [-f FILE]",
 		Short:   "Reboot the hosts, one after the other",
 		Long:    long,
@@ -36,5 +37,5 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			o.Hosts = hosts
 			return options.Execute(command, o)
 		},
-	})
+	}))
 }

@@ -32,20 +32,14 @@ const example = `  # Show what would be removed
 // New returns the command. Results go to streams.Out, progress and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:               "reset -f FILE",
-		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:             "Delete the cluster, and clean up its hosts",
-		Long:              long,
-		Example:           example,
-		SilenceErrors:     true,
-		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		Args:              cli.NoArguments,
-		RunE:              func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
-	}
-	cli.AddVersion(command)
-	cli.AddHelp(command)
-	o.addFlags(command.Flags())
+	command := cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "reset -f FILE",
+		Short:   "Delete the cluster, and clean up its hosts",
+		Long:    long,
+		Example: example,
+		Args:    cli.NoArguments,
+		RunE:    func(command *cobra.Command, _ []string) error { return options.Execute(command, o) },
+	})
 	command.AddCommand(newScript(streams))
 	return command
 }

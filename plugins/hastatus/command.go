@@ -9,8 +9,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-const commandName = "kubectl ha status"
-
 const long = `Show whether the control plane is healthy. For each problem, the command names the cause and the fix.
 
 It checks the hosts, certificates, etcd, k0s's components, the load balancers, the Nodes and the syncer. With -f, it
@@ -35,14 +33,12 @@ const example = `  # Check the current kubeconfig's cluster
 // New returns the command. Results go to streams.Out, warnings and prompts to streams.ErrOut.
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
-	command := &cobra.Command{
-		Use:           "status [-f FILE]",
-		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: commandName},
-		Short:         "Show whether the control plane is healthy",
-		Long:          long,
-		Example:       example,
-		SilenceErrors: true,
-		Args:          cli.NoArguments,
+	command := cli.NewCommand(o.addFlags, &cobra.Command{
+		Use:     "status [-f FILE]",
+		Short:   "Show whether the control plane is healthy",
+		Long:    long,
+		Example: example,
+		Args:    cli.NoArguments,
 		RunE: func(command *cobra.Command, _ []string) error {
 			if err := o.Validate(); err != nil {
 				return &cli.UsageError{Err: err}
@@ -50,9 +46,7 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			command.SilenceUsage = true // later errors aren't about the command line
 			return o.Run(command.Context())
 		},
-	}
-	cli.AddVersion(command)
-	cli.AddHelp(command)
-	o.addFlags(command)
+	})
+	cli.AddOutput(command, &o.Output, outputs())
 	return command
 }

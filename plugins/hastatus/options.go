@@ -7,8 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+
+	"github.com/spf13/pflag"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/report"
@@ -34,12 +35,10 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 
 func outputs() []string { return []string{"table", "json", "yaml", "snapshot"} }
 
-func (o *Options) addFlags(command *cobra.Command) {
-	flags := command.Flags()
+func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddClusterFlags(flags)
 	o.AddKubeFlags(flags)
 	o.AddDataDir(flags)
-	cli.AddOutput(command, &o.Output, outputs())
 	cli.AddWatch(flags, &o.Watch, &o.Interval)
 	flags.DurationVar(&o.Wait, "wait", 0, "wait until everything is healthy, but no longer than this, such as 10m")
 }

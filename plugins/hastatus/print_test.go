@@ -25,22 +25,20 @@ func TestFixesHaveTheUsersSpelling(t *testing.T) {
 		var out strings.Builder
 		o := newOptions(genericiooptions.IOStreams{Out: report.NewFilter(&out)})
 		o.Output = format
-		report.Respell(o.Out, report.Spelling{
-			Program: []string{"my tools/kubectl-ha"}, Subcommands: map[string]string{"apply": "update"},
-		})
+		report.Respell(o.Out, report.Spelling{Program: []string{"my tools/kubectl-ha"}})
 		if err := o.print(o.Out, snapshot, report.Painter{}); err != nil {
 			t.Fatal(err)
 		}
 		return out.String()
 	}
-	if table := show("table"); !strings.Contains(table, " 'my tools/kubectl-ha' update --restart -f c.yaml\n") {
+	if table := show("table"); !strings.Contains(table, " 'my tools/kubectl-ha' restart -f c.yaml\n") {
 		t.Errorf("got\n%s", table)
 	}
 	var status controlPlaneStatus
 	if err := json.Unmarshal([]byte(show("json")), &status); err != nil {
 		t.Fatal(err)
 	}
-	want := []string{"my tools/kubectl-ha", "update", "--restart", "-f", "c.yaml"}
+	want := []string{"my tools/kubectl-ha", "restart", "-f", "c.yaml"}
 	if found := status.Findings.With(health.KubeconfigExpired); len(found) != 1 ||
 		!slices.Equal(found[0].Fix[0].Command, want) {
 		t.Errorf("got %+v, want the fix %q", status.Findings, want)

@@ -81,7 +81,7 @@ func hasHeading(t *testing.T, path, fragment string) bool {
 func TestFlags(t *testing.T) {
 	lines := 0
 	for path, text := range pages(t) {
-		for line := range strings.Lines(asSeparatePlugins(text)) {
+		for line := range strings.Lines(text) {
 			for _, command := range commands() {
 				_, rest, ok := strings.Cut(line, command.DisplayName()+" ")
 				if !ok {

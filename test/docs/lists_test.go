@@ -22,18 +22,10 @@ func matches(pattern, text string) []string {
 	return slices.Compact(found)
 }
 
-// commandName matches the name of a plugin.
-const commandName = `\b(ha-[a-z]+|etcd-members)\b`
-
-// asSeparatePlugins replaces commands such as kubectl ha init with kubectl ha init.
-func asSeparatePlugins(text string) string {
-	return strings.NewReplacer("kubectl ha etcd-", "kubectl etcd-", "kubectl ha ", "kubectl ha-").Replace(text)
-}
-
-// commandsIn returns the commands that a text names, also as kubectl ha init or kubectl-ha_init.
+// commandsIn returns the commands that a text names, as kubectl ha init or kubectl-ha-init.md.
 func commandsIn(text string, all []string) []string {
-	text = strings.ReplaceAll(asSeparatePlugins(text), "_", "-")
-	return slices.DeleteFunc(matches(commandName, text), func(name string) bool { return !slices.Contains(all, name) })
+	named := matches(`kubectl[ -]ha[ -]([a-z][a-z-]*)`, text)
+	return slices.DeleteFunc(named, func(name string) bool { return !slices.Contains(all, name) })
 }
 
 // programCommands returns the names of the commands that the program offers.
@@ -43,18 +35,7 @@ func programCommands(t *testing.T) []string {
 	if code := plugins.Main([]string{"kubectl-ha", "__complete", ""}, streams); code != 0 {
 		t.Fatalf("completion exited with %d: %s", code, errOut)
 	}
-	var names []string
-	for _, name := range matches(`(?m)^([a-z-]+)\t`, out.String()) {
-		switch name {
-		case "help":
-		case "etcd-members":
-			names = append(names, name)
-		default:
-			names = append(names, "ha-"+name)
-		}
-	}
-	slices.Sort(names)
-	return names
+	return slices.DeleteFunc(matches(`(?m)^([a-z-]+)\t`, out.String()), func(name string) bool { return name == "help" })
 }
 
 // TestEveryCommandIsListed checks the places that have to name all commands.
@@ -63,6 +44,9 @@ func TestEveryCommandIsListed(t *testing.T) {
 	references, err := filepath.Glob(filepath.Join(root, "docs/reference/kubectl-*.md"))
 	if err != nil || len(all) == 0 {
 		t.Fatalf("found the commands %v: %v", all, err)
+	}
+	if len(references) != len(all) {
+		t.Errorf("the commands are %v, but the reference pages are %v", all, references)
 	}
 	for place, list := range map[string]string{
 		"the README's table":  section(t, text(t, "README.md"), "Everyday tasks"),

@@ -25,7 +25,7 @@ func TestGoInstall(t *testing.T) {
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %v\n%s", command.Args, err, out)
 	}
-	for _, subcommand := range []string{"init", "join", "eject", "etcd-members"} {
+	for _, subcommand := range []string{"apply", "init", "join", "eject", "etcd-members"} {
 		if out := output(t, filepath.Join(bin, "kubectl-ha"), subcommand, "--version"); !strings.Contains(out, "v0.0.1") {
 			t.Errorf("kubectl ha %s --version prints %q", subcommand, out)
 		}

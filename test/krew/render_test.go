@@ -80,9 +80,7 @@ func TestManifestsMatchGoreleaser(t *testing.T) {
 }
 
 // plugins are the plugins' names, as arguments of kubectl.
-var plugins = []string{
-	"ha", "ha-init", "ha-join", "ha-eject", "ha-update", "ha-status", "ha-backup", "ha-recover", "ha-reset", "etcd-members",
-}
+var plugins = []string{"ha", "ha-init", "ha-join", "ha-eject", "etcd-members"}
 
 // completion returns the name of the script that kubectl runs to complete a plugin's arguments.
 func completion(plugin string) string {

@@ -61,7 +61,7 @@ spec:
           labels: {severity: warning}
           annotations:
             summary: 'The health check certificate of HAProxy on {{ $labels.load_balancer }} expires in less than 30 days'
-            description: 'To renew it, run: kubectl ha init -f FILE'
+            description: 'To renew it, run: kubectl ha apply -f FILE'
         - alert: EtcdAlmostFull
           expr: max(ha_syncer_etcd_database_size_bytes) / max(ha_syncer_etcd_quota_bytes) >= 0.8
           for: 10m
@@ -70,7 +70,7 @@ spec:
             summary: 'etcd has reached {{ $value | humanizePercentage }} of its quota'
             description: >-
               To see what to do, run: kubectl ha status -f FILE.
-              If you have already raised the quota, run: kubectl ha init -f FILE
+              If you have already raised the quota, run: kubectl ha apply -f FILE
         - alert: LoadBalancerWithoutSyncer
           expr: absent(ha_syncer_leader == 1)
           for: 5m

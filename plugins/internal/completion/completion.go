@@ -27,6 +27,7 @@ type candidate struct{ word, description string }
 func Flags(command *cobra.Command) {
 	for flag, words := range map[string][]string{
 		"dry-run":  {"none", "client"},
+		"output":   {"json"}, // unless the command has registered more formats
 		"progress": {"auto", "tty", "plain", "json"},
 		"role":     {"controller", "controller+worker"},
 	} {
@@ -56,6 +57,7 @@ func Flags(command *cobra.Command) {
 func takesFile(flag string) bool {
 	return slices.Contains([]string{
 		"filename", "kubeconfig", "write-kubeconfig", "ssh-key", "ssh-config", "snapshot", "output-file", "from-backup",
+		"plan",
 	}, flag)
 }
 
@@ -82,9 +84,21 @@ func Member(command *cobra.Command) *cobra.Command {
 	return command
 }
 
-// Hosts adds completion to a command whose arguments are hosts from the cluster file.
+// Hosts adds completion to a command whose arguments are controllers from the cluster file.
 func Hosts(command *cobra.Command) *cobra.Command {
 	command.ValidArgsFunction = complete(hosts, func([]string) bool { return true })
+	return command
+}
+
+// AnyHost adds completion to a command whose only argument is a controller, a worker or a load balancer.
+func AnyHost(command *cobra.Command) *cobra.Command {
+	command.ValidArgsFunction = complete(allHosts, func(args []string) bool { return len(args) == 0 })
+	return command
+}
+
+// AnyHosts is like AnyHost, for any number of arguments.
+func AnyHosts(command *cobra.Command) *cobra.Command {
+	command.ValidArgsFunction = complete(allHosts, func([]string) bool { return true })
 	return command
 }
 

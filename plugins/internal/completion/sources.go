@@ -106,10 +106,28 @@ func (f flags) etcdMembers(ctx context.Context) []candidate {
 	return found
 }
 
-// hosts suggests the controllers in the cluster file: their hostnames, or their addresses if the file has no hostnames.
-func hosts(_ context.Context, f flags) []candidate {
+// hosts suggests the controllers in the cluster file.
+func hosts(_ context.Context, f flags) []candidate { return namesOf(f.controllers()) }
+
+// allHosts suggests the controllers, workers and load balancers in the cluster file.
+func allHosts(_ context.Context, f flags) []candidate {
+	file := f.file()
+	if file == nil {
+		return nil
+	}
+	found := namesOf(file.Cluster.Hosts)
+	if file.LoadBalancer != nil {
+		for _, h := range file.LoadBalancer.Hosts {
+			found = append(found, candidate{h.Conn.Address(), "load balancer"})
+		}
+	}
+	return found
+}
+
+// namesOf returns the hostnames of entries, or their addresses if the file has no hostnames.
+func namesOf(entries []*config.HostEntry) []candidate {
 	var found []candidate
-	for _, h := range f.controllers() {
+	for _, h := range entries {
 		if h.Hostname != "" {
 			found = append(found, candidate{h.Hostname, h.Conn.Address()})
 		} else {
@@ -121,6 +139,14 @@ func hosts(_ context.Context, f flags) []candidate {
 
 // controllers returns the controllers in the cluster file.
 func (f flags) controllers() []*config.HostEntry {
+	if file := f.file(); file != nil {
+		return file.Cluster.Controllers()
+	}
+	return nil
+}
+
+// file returns the cluster file, or nil if there's none that can be read.
+func (f flags) file() *config.File {
 	path := f.value("filename")
 	if path == "" {
 		path = f.recordedFile()
@@ -132,7 +158,7 @@ func (f flags) controllers() []*config.HostEntry {
 	if err != nil {
 		return nil
 	}
-	return file.Cluster.Controllers()
+	return file
 }
 
 // recordedFile returns the path of the cluster file that the kubeconfig's context records, or an empty string.

@@ -47,6 +47,21 @@ func runningWorld(t *testing.T) *machinetest.World {
 	return w
 }
 
+// This is all that ha kubeconfig does.
+func TestWritingOnlyTheKubeconfigChangesNoHost(t *testing.T) {
+	site := newFakeSite(t, 1)
+	site.World = runningWorld(t)
+	e := site.executor()
+	e.Kubeconfig = options.KubeconfigFile{Path: filepath.Join(t.TempDir(), "kubeconfig"), Context: "prod"}
+	if err := e.WriteKubeconfig(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := load(t, e.Kubeconfig.Path).Clusters["prod"]; got == nil || got.Server != "https://10.10.4.10:6443" {
+		t.Errorf("got the cluster %+v", got)
+	}
+	site.expectOnlyReads()
+}
+
 func putFile(t *testing.T, path, text string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {

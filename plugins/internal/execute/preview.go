@@ -121,7 +121,8 @@ func (e *Executor) previewParts(ctx context.Context, p plan.Plan) ([]drift.Chang
 		}
 		var planned []step.Planned
 		if planned, errs[i] = step.Plan(ctx, []step.Step{s}); errs[i] == nil && planned[0].Reason == "" {
-			due[i] = []drift.Change{{Where: "step", Text: strings.Join(append([]string{s.Title}, changedLines(planned[0].Detail)...), "\n")}}
+			lines := append([]string{s.Title}, changedLines(planned[0].Detail)...)
+			due[i] = []drift.Change{{Where: "step", Text: strings.Join(lines, "\n")}}
 		}
 		return nil
 	})
@@ -135,7 +136,8 @@ func changedLines(details []string) []string {
 	for line := range strings.Lines(strings.Join(details, "\n")) {
 		sign, text := line[:1], strings.TrimSpace(line[1:])
 		isHeader := strings.HasPrefix(line, "+++ ") || strings.HasPrefix(line, "--- ")
-		if line = "  " + sign + " " + text; strings.Contains("+-", sign) && text != "" && !isHeader && !slices.Contains(changed, line) {
+		line = "  " + sign + " " + text
+		if strings.Contains("+-", sign) && text != "" && !isHeader && !slices.Contains(changed, line) {
 			changed = append(changed, line)
 		}
 	}

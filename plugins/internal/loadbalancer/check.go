@@ -58,8 +58,8 @@ func (lb *LoadBalancer) Configured() bool {
 	return slices.ContainsFunc(lb.Hosts, func(h *HAProxyMachine) bool { return h.block() != nil })
 }
 
-// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha init
-// configures it.
+// CheckConfigured returns an error for each HAProxy that isn't configured for this control plane yet. Only ha init and
+// ha apply configure it.
 func (lb *LoadBalancer) CheckConfigured() []error {
 	var problems []error
 	for _, h := range lb.Hosts {
@@ -127,7 +127,7 @@ func (lb *LoadBalancer) ConfirmAdoption(
 				return nil
 			}
 			return confirmer.Confirm(ctx, "Let kubectl-ha manage these sections? It keeps a backup of the file.",
-				"use --yes, or ha init's --adopt-haproxy")
+				"rerun with --yes")
 		})
 		if err != nil {
 			return err

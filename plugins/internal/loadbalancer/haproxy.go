@@ -61,7 +61,7 @@ func (k haProxy) Verification(servers Servers, selection health.Selection) (stri
 		list, _ := servers()
 		balancers := slices.DeleteFunc(k.lb.Health(ctx), func(b health.LoadBalancer) bool { return k.lb.Find(b.ID).failed.Load() })
 		for i := range balancers {
-			balancers[i].Expires = time.Time{} // only ha init issues certificates, so this isn't a problem of this run
+			balancers[i].Expires = time.Time{} // only a setup issues certificates, so this isn't a problem of this run
 		}
 		return outcome(health.LoadBalancers(balancers, list, time.Now(), selection))
 	}

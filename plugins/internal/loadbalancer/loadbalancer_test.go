@@ -158,7 +158,7 @@ func TestUnlistedServersStayWhileControlPlaneIsDown(t *testing.T) {
 }
 
 func TestCheckConfigured(t *testing.T) {
-	const says = "root@10.10.4.10:22: its HAProxy isn't configured for this control plane: run `kubectl ha init -f FILE` first"
+	const says = "root@10.10.4.10:22: its HAProxy isn't configured for this control plane: run `kubectl ha apply -f FILE` first"
 	lb := balanced(t, machinetest.New(t, machinetest.ClusterFile))
 	machinetest.ExpectProblems(t, lb.CheckConfigured(), says)
 	lb.Hosts[0].Facts.Services["haproxy"] = "active"

@@ -220,3 +220,28 @@ func TestWithoutLoadBalancer(t *testing.T) {
 		})
 	}
 }
+
+func TestRemovedHostThatAnotherClusterUsesIsLeftAlone(t *testing.T) {
+	for name, c := range map[string]struct {
+		path, content string
+		ours          bool
+	}{
+		"still a member":  {"/etc/hostname", "cp3", true},
+		"another CA":      {"/var/lib/k0s/pki/ca.crt", machinetest.OtherCA, false},
+		"a restored copy": {k0s.ConfigPath, "spec: {api: {externalAddress: 10.10.9.9}}", false},
+	} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		w.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2")
+		w.File.Cluster.Hosts[2].Reset, w.Hosts["10.10.2.2"].Files[c.path] = true, c.content
+		state := observetest.New(t, w, nil, nil).State()
+		inspected := 0
+		for _, controller := range state.Controllers {
+			if controller.SSH == nil {
+				inspected++
+			}
+		}
+		if problems := state.Identity().CheckOneCluster(); (inspected == 3) != c.ours || inspected < 2 || len(problems) > 0 {
+			t.Errorf("%s: got %d controllers, and the problems %v", name, inspected, problems)
+		}
+	}
+}

@@ -17,7 +17,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// DefaultKubeconfig is the file that ha init writes.
+// DefaultKubeconfig is the file that ha init, ha apply and ha kubeconfig write.
 const DefaultKubeconfig = "kubeconfig"
 
 // Admins returns the copies of the admin certificate in the user's kubeconfigs, for the cluster with this CA.

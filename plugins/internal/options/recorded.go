@@ -13,7 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
-// FileRecord returns what ha init records in the kubeconfig. The record is empty if a later command couldn't read the
+// FileRecord returns what a command records in the kubeconfig. The record is empty if a later one couldn't read the
 // cluster file again, for example from a pipe.
 func (o *Options) FileRecord() kube.ClusterFile {
 	path, err := filepath.Abs(o.File)

@@ -108,7 +108,7 @@ func TestInstallHelper(t *testing.T) {
 	})
 	t.Run("invalid policy", func(t *testing.T) {
 		h.Files[lbhelper.DefaultPolicyPath] = "{"
-		if _, err := s.Skip(t.Context()); err == nil || !strings.Contains(err.Error(), "run `kubectl ha init -f FILE`") {
+		if _, err := s.Skip(t.Context()); err == nil || !strings.Contains(err.Error(), "run `kubectl ha apply -f FILE`") {
 			t.Errorf("got %v", err)
 		}
 	})

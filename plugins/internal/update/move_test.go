@@ -81,7 +81,10 @@ func TestFindAndCheckMoves(t *testing.T) {
 			p := plan.Make(state, plan.Apply{})
 			a, moves := plan.Find[plan.MoveMembers](p)
 			if c.problem != "" {
-				problems := append(p[0].Problems, r.CheckMoves(t.Context(), p)...)
+				problems := r.CheckMoves(t.Context(), p)
+				for _, stage := range p { // the first one sets up HAProxy
+					problems = append(problems, stage.Problems...)
+				}
 				if err := errors.Join(problems...); !strings.Contains(fmt.Sprint(err), c.problem) {
 					t.Errorf("got %v", err)
 				}

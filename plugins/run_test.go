@@ -21,7 +21,7 @@ func run(t *testing.T, f func(ctx context.Context) error, args ...string) (code 
 		RunE: func(command *cobra.Command, _ []string) error { return f(command.Context()) },
 	}
 	command.Flags().Int("number", 0, "")
-	command.SetArgs(args)
+	command.SetArgs(append([]string{}, args...)) // with nil, cobra would use those of the test
 	command.SetOut(io.Discard)
 	command.SetErr(io.Discard)
 	var b bytes.Buffer

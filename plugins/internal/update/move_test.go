@@ -78,13 +78,11 @@ func TestFindAndCheckMoves(t *testing.T) {
 			hosts := observetest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 			cp, state := hosts.Scope(), hosts.State()
 			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp), node.Options{})
-			p := plan.Make(state, plan.Apply{})
+			setUpHAProxy := plan.Make(state, plan.Apply{})[0]
+			p := plan.Make(plan.After(state, setUpHAProxy.Actions...), plan.Apply{})
 			a, moves := plan.Find[plan.MoveMembers](p)
 			if c.problem != "" {
-				problems := r.CheckMoves(t.Context(), p)
-				for _, stage := range p { // the first one sets up HAProxy
-					problems = append(problems, stage.Problems...)
-				}
+				problems := append(p[0].Problems, r.CheckMoves(t.Context(), p)...)
 				if err := errors.Join(problems...); !strings.Contains(fmt.Sprint(err), c.problem) {
 					t.Errorf("got %v", err)
 				}

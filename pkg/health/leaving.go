@@ -1,6 +1,8 @@
 package health
 
 import (
+	"errors"
+	"net/netip"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -11,13 +13,19 @@ import (
 // cluster file for a long time, while the machines are off, or used for something else. Until then, they're hosts like
 // any other. A removal deletes their objects last, so an interrupted one keeps them in the state.
 func (s *Snapshot) DropRemoved() {
-	if slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.Leaving }) {
-		s.Controllers = slices.DeleteFunc(slices.Clone(s.Controllers), func(c Controller) bool { // hasController reads the list
-			return c.Leaving && !s.hasController(c)
-		})
+	if !slices.ContainsFunc(s.Controllers, func(c Controller) bool { return c.Leaving }) &&
+		!slices.ContainsFunc(s.Workers, func(w Worker) bool { return w.Leaving }) {
+		return
 	}
-	s.Workers = slices.DeleteFunc(s.Workers, func(w Worker) bool { return w.Leaving && !s.hasWorker(w) })
+	// The conditions read the lists, so these are copies.
+	s.Controllers = slices.DeleteFunc(slices.Clone(s.Controllers), func(c Controller) bool {
+		return c.Leaving && !s.hasController(c)
+	})
+	s.Workers = slices.DeleteFunc(slices.Clone(s.Workers), func(w Worker) bool { return w.Leaving && !s.hasWorker(w) })
 }
+
+// ErrReused means that another cluster uses a host with `reset: true`. Commands treat that host as unreachable.
+var ErrReused = errors.New("it has `reset: true`, but belongs to another cluster now: delete its entry")
 
 // hasController reports whether etcd or an EtcdMember refers to the controller, or whether it still has this cluster's
 // data. Without a quorum, etcd's files count. If there are none either, any controller may be a member.
@@ -38,11 +46,14 @@ func (s *Snapshot) hasController(c Controller) bool {
 		})
 }
 
-// hasWorker reports whether the worker has a Node, or could register one.
+// hasWorker reports whether the worker has a Node, or could register one. Its replacement can have the same name.
 func (s *Snapshot) hasWorker(w Worker) bool {
-	_, hasNode := s.NodeOf(w.Host)
+	node, hasNode := s.NodeOf(w.Host)
+	isOthers := slices.ContainsFunc(s.Hosts(), func(h Host) bool { return !h.Leaving && h.Node == node.Name }) ||
+		w.SSH == nil && !w.Joined() &&
+			!slices.ContainsFunc(node.Addresses, func(a netip.Addr) bool { return slices.Contains(w.Addresses, a) })
 	ownership := s.Identity().Worker(w).Ownership
-	return hasNode && ownership != Foreign || w.Joined() && ownership == Ours
+	return hasNode && !isOthers && ownership != Foreign || w.Joined() && ownership == Ours
 }
 
 // checkLeaving reports the hosts that ha apply has yet to remove.

@@ -54,6 +54,7 @@ type CauseKind string
 const (
 	Unreachable CauseKind = "unreachable" // nothing responds
 	Failed      CauseKind = "failed"      // something responds with an error
+	Reused      CauseKind = "reused"      // see ErrReused
 )
 
 // Host is the state of a controller, worker or load balancer, apart from what only one of these roles has.

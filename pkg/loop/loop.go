@@ -94,6 +94,9 @@ func Apply(ctx context.Context, cluster Cluster, goal plan.Goal, confirmed plan.
 
 // sameActions reports whether two stages do the same things to the same hosts.
 func sameActions(a, b plan.Stage) bool {
+	if a.Removal != nil && b.Removal != nil && a.Removal.HostID != b.Removal.HostID { // they may be unreachable
+		return false
+	}
 	return slices.EqualFunc(a.Actions, b.Actions, func(a, b plan.Action) bool {
 		x, y := a.Describe(), b.Describe()
 		return x.ID == y.ID && slices.Equal(x.Hosts, y.Hosts)

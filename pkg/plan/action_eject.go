@@ -17,6 +17,7 @@ type Removal struct {
 	Target
 	EjectOptions
 	Host      Host          // zero if it's unreachable
+	Reused    bool          // another cluster uses the host, so the actions leave it alone
 	Removed   bool          // etcd no longer has the controller's member, so there's no rollback
 	MayBeDown []etcd.Member // other members that are down; only with AllowUnhealthy or Removed
 }

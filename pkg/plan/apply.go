@@ -194,7 +194,9 @@ func (g Apply) unblockWithUpdate(s *health.Snapshot) (Stage, bool) {
 
 // setUpFirst adds the new controllers, and repairs the load balancers, because the later stages need them.
 func (g Apply) setUpFirst(s *health.Snapshot) (Stage, bool) {
-	hasLaterStage := hasDrift(s) || slices.ContainsFunc(s.Hosts(), func(h health.Host) bool { return h.Leaving })
+	// Without the API, the state lacks the ClusterConfig object and the Nodes.
+	hasLaterStage := hasDrift(s) || s.Objects.Unknown != nil && slices.ContainsFunc(reachable(s), hasData) ||
+		slices.ContainsFunc(s.Hosts(), func(h health.Host) bool { return h.Leaving })
 	if g.hasSetUp() || !hasLaterStage {
 		return Stage{}, false
 	}
@@ -281,6 +283,9 @@ func hasDrift(s *health.Snapshot) bool {
 // remainingDifferences returns why the cluster doesn't match the cluster file after the last stage.
 func remainingDifferences(s *health.Snapshot, last Stage) []error {
 	var reasons []error
+	if s.Objects.Unknown != nil && s.Etcd.HasQuorum() {
+		reasons = append(reasons, s.Objects.CheckUpgrade())
+	}
 	for _, err := range balancersDown(s) {
 		reasons = append(reasons, LeftOut(err))
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -58,6 +59,21 @@ func TestApplyAddsAndRemovesHosts(t *testing.T) {
 			w := &d.Workers[0]
 			w.Leaving, w.CA = true, "another CA"
 		}, "!reset("),
+		"an old entry with the name of its replacement": withNew(func(d draft) {
+			d.addWorker()
+			d.Workers[1].Leaving, d.Workers[1].Node = true, "w1"
+		}, "!delete-objects"),
+		"a failed controller that leaves isn't repaired": withNew(func(d draft) {
+			d.changeSettings()
+			d.failAPI(3)
+			d.cp(3).Leaving = true
+		}, "reset(cp3)", "!restart-failed"),
+		"stopped controllers start before the objects are compared": withDrift(func(d draft) {
+			d.stop(1, 2, 3)
+			for i := range d.Controllers {
+				d.Controllers[i].Certificates = []k0s.Certificate{{File: "etcd/peer.crt", Expires: d.Taken.AddDate(1, 0, 0)}}
+			}
+		}, "start-first(cp1 cp2 cp3)", "stage 2"),
 		"a Node that isn't in the file": withDrift(func(d draft) {
 			d.Objects.Nodes = append(d.Objects.Nodes, kube.Node{Name: "stranger"})
 		}, "warn", "stranger", "!delete-objects"),

@@ -68,7 +68,7 @@ func (e *ejection) leave() {
 		}
 		e.refuse(append(r.CheckEtcd(s.Etcd.SeenBy(ids...)), s.Objects.CheckUpgrade())...)
 	}
-	e.requireIf(!r.Reachable() && !r.AllowUnreachable, TargetIsDown)
+	e.requireIf(!r.Reachable() && !r.AllowUnreachable && !r.Reused, TargetIsDown)
 	e.requireIf(isMember && !r.SkipSnapshot, SnapshotCanBeSaved)
 
 	e.addIf(isMember && !r.SkipSnapshot, TakeSnapshot{Removal: r})

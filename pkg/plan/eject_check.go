@@ -82,6 +82,8 @@ func (g Eject) examine(s *health.Snapshot) (*ejection, []error) {
 		switch c := s.Controllers[i]; {
 		case c.SSH == nil:
 			e.host, r.Host = c, Host{ID: r.HostID, Name: r.Name}
+		case c.SSH.Kind == health.Reused:
+			r.Reused = true
 		case c.Inspected() && !r.AllowUnreachable: // it isn't dead, so k0s would keep running there
 			e.refuse(fmt.Errorf("%w: try again with a higher --request-timeout, or use --allow-unreachable", c.SSH.Err()))
 		}

@@ -35,12 +35,17 @@ func firstRepair(s *health.Snapshot, repairs ...func(*health.Snapshot, *Stage)) 
 	return Stage{}, false
 }
 
+// worthRepairing leaves out the controllers with `reset: true`, unless the quorum needs them.
+func worthRepairing(s *health.Snapshot) []controller {
+	return filter(reachable(s), func(c controller) bool { return !c.Leaving || !s.Etcd.HasQuorum() })
+}
+
 // renewCertificates restarts the controllers whose certificates have expired, and those on which an interrupted renewal
 // has moved the certificates aside.
 func renewCertificates(s *health.Snapshot, stage *Stage) {
 	expired, stopped := withFinding(s, health.CertificateExpired), withFinding(s, health.K0sStopped)
 	isPeer := func(c k0s.Certificate) bool { return c.File == "etcd/peer.crt" }
-	due := filter(reachable(s), func(c controller) bool {
+	due := filter(worthRepairing(s), func(c controller) bool {
 		return expired(c) || stopped(c) && !slices.ContainsFunc(c.Certificates, isPeer)
 	})
 	stage.add(RenewCertificates{restartOf(s, due)}, AwaitRepaired{On: on(due)})
@@ -187,7 +192,7 @@ func (g Apply) restartFailed(s *health.Snapshot, stage *Stage) {
 		return
 	}
 	failed := withFinding(s, health.APIServerDown, health.EtcdDown, health.ConfigInvalid, health.ServiceMissing)
-	due := byUrgency(s, filter(reachable(s), func(c controller) bool {
+	due := byUrgency(s, filter(worthRepairing(s), func(c controller) bool {
 		helps := c.Drift.Repairable || !c.Installed()
 		return failed(c) && helps && c.Drift.Unknown == nil && !hasRestarted(c, g.Began)
 	}))

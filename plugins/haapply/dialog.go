@@ -94,7 +94,7 @@ func (d *dialog) confirm(ctx context.Context, confirmer *cli.Confirmer, p plan.P
 
 func (d *dialog) describeRemoved(r plan.Removal) string {
 	text := fmt.Sprintf("Removed %s. You can delete its entry from the cluster file.\n", r.Name)
-	if !r.Reachable() {
+	if !r.Reachable() && !r.Reused {
 		text += fmt.Sprintf("Its host is unreachable. If it comes back, clean it with: %s\n",
 			machine.CleanCommand(d.Executor.TargetHost(r.Target).Entry))
 	}
@@ -123,5 +123,7 @@ func (d *dialog) summary(ctx context.Context, out io.Writer, p plan.Plan, result
 		execute.DescribeStrength(cp.Voters(), nil))
 	if _, created := plan.Find[plan.CreateCluster](p); created {
 		fmt.Fprint(out, d.KubeconfigHint(e.Kubeconfig))
+	} else if len(d.Admins(cp.State.CA())) == 0 {
+		fmt.Fprintf(out, "To get a kubeconfig, run: %s\n", d.WithClusterFlags("kubectl ha kubeconfig"))
 	}
 }

@@ -34,6 +34,9 @@ func readPlan(path string, file *config.File) (*preview.Preview, error) {
 // checkReviewed returns a cli.RefusedError if a plan does something that the reviewed one doesn't. It may do less. The
 // function printed changes a text in the same way as printing the reviewed plan did.
 func checkReviewed(v, reviewed *preview.Preview, printed func(string) string) error {
+	if reviewed.Cluster != printed(v.Cluster) || reviewed.CA != "" && reviewed.CA != v.CA { // variables can select the hosts
+		return cli.Refuse("the reviewed plan is for another cluster: %s", reviewAgain)
+	}
 	known := reviewed.Items()
 	unseen := slices.DeleteFunc(v.Items(), func(item string) bool { return slices.Contains(known, printed(item)) })
 	if len(unseen) == 0 {

@@ -162,7 +162,7 @@ func (d dialog) redirectKubeconfig() string {
 // printLeftovers says how to clean a host that wasn't reset.
 func (d dialog) printLeftovers(out io.Writer) {
 	switch entry := d.entry(); {
-	case d.Target.Gone():
+	case d.Target.Gone(), d.executor.RemovalOutcome().Last.Reused:
 	case !d.executor.RemovalOutcome().Last.Reachable():
 		fmt.Fprintf(out, "Its host is unreachable. If it comes back, clean it with: %s\n", machine.CleanCommand(entry))
 	case d.KeepData:

@@ -77,6 +77,7 @@ func (o *Options) Run(ctx context.Context) error {
 	defer hosts.Close()
 
 	k := o.KubeconfigFile(o.KubeconfigFlags)
+	o.Kubeconfigs = []string{k.Path}
 	if err := execute.New(commandName, hosts, execute.Inputs{Kubeconfig: k}).WriteKubeconfig(ctx); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -106,12 +107,13 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return preflight.WorkerRoles(ctx, cp, cp.Workers())
 	case plan.ReleaseIsAvailable:
 		var problems []error
-		if install, _ := plan.Find[plan.InstallPackages](plan.Plan{stage}); install.Running {
+		wanted := e.wantedK0s()
+		isPinned := wanted.SHA256 != nil && k0s.SameVersion(wanted.Version, cp.Version())
+		if install, _ := plan.Find[plan.InstallPackages](plan.Plan{stage}); install.Running && !isPinned {
 			e.found.release, problems = machine.RunningRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), cp.Version())
 			return problems
 		}
-		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), e.wantedK0s(),
-			cp.Version())
+		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), wanted, cp.Version())
 		return problems
 	case plan.NodeNamesAreFree:
 		return e.checkNodeNames()

@@ -144,7 +144,7 @@ func isCheckedInAdvance(p plan.Plan, a plan.Action) bool {
 	switch a.(type) {
 	case plan.TakeSnapshot, plan.DrainTarget, plan.RemoveBackups, plan.ResetTarget, plan.RemoveFromFile,
 		plan.DeleteTargetObjects, plan.InstallK0s:
-		return p[0].Removal != nil
+		return p[0].Removal != nil && !p[0].NeedsRest
 	}
 	return false
 }

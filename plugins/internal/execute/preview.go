@@ -21,7 +21,7 @@ func (e *Executor) Preview(ctx context.Context, p plan.Plan) (*preview.Preview, 
 	v := &preview.Preview{
 		APIVersion: config.APIVersionLoadBalancer, Kind: preview.Kind, Cluster: e.cp.File.Cluster.Name,
 		FileSHA256: e.cp.File.SHA256, Changes: []preview.Change{}, Consequences: []preview.Consequence{},
-		Clients: p.ClientEffect(e.cp.State),
+		CA: e.cp.State.CA(), Clients: p.ClientEffect(e.cp.State),
 	}
 	joining := p.Joining()
 	for _, stage := range p {
@@ -62,10 +62,12 @@ func (e *Executor) describeNew(m *machine.Machine) []drift.Change {
 	switch {
 	case e.found.release != nil && m.In(plan.Plan{e.stage}.Joining()):
 		add("k0s", e.found.release.Source(m))
-	case m.Entry.K0sBinaryPath != "" && !m.Entry.IsController():
+	case m.Entry.K0sBinaryPath != "":
 		add("k0s", "upload "+m.Entry.K0sBinaryPath)
+	case m.Entry.K0sDownloadURL != "":
+		add("k0s", "download it from the host's k0sDownloadURL")
 	default:
-		add("k0s", "the version that the controllers run by then")
+		add("k0s", "copy it from a controller, unless the host has that version")
 	}
 	add("files", m.PlannedFiles()...)
 	add("run before", m.Entry.Hooks.Before...)

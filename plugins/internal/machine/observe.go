@@ -72,6 +72,9 @@ func CauseOf(err error) *health.Cause {
 		return nil
 	}
 	text := strings.Join(strings.Fields(err.Error()), " ") // with lines of its own, a host could imitate a fix
+	if errors.Is(err, health.ErrReused) {
+		return &health.Cause{Kind: health.Reused, Text: text}
+	}
 	_, unreachable := errors.AsType[*host.UnreachableError](err)
 	if unreachable || errors.Is(err, host.ErrDisconnected) || errors.Is(err, context.DeadlineExceeded) {
 		return &health.Cause{Kind: health.Unreachable, Text: text, Connected: !unreachable}

@@ -96,13 +96,19 @@ func (o *Controllers) disownReused() {
 	members := machine.Filter(o.all, func(m *controller) bool { return isReachable(m) && m.found.CA != "" })
 	staying := machine.Filter(members, func(m *controller) bool { return !m.Entry.Reset })
 	for _, m := range members {
-		address := cmp.Or(m.found.ExternalAddress, m.found.VirtualAddress)
+		uses := func(address string) bool {
+			return address != "" &&
+				(config.SameAddress(m.found.ExternalAddress, address) || config.SameAddress(m.found.VirtualAddress, address))
+		}
 		isPeer := func(other *controller) bool {
 			known := append(other.Config.SANs(), other.found.ExternalAddress, other.found.VirtualAddress)
-			return other.found.CA == m.found.CA && (address == "" || slices.Contains(known, address))
+			hasNone := m.found.ExternalAddress == "" && m.found.VirtualAddress == ""
+			return other.found.CA == m.found.CA && (hasNone || slices.ContainsFunc(known, uses))
 		}
-		if m.Entry.Reset && len(staying) > 0 && !slices.ContainsFunc(staying, isPeer) {
-			m.Inspected, m.Problem = false, m.At(errors.New("it belongs to another cluster"))
+		inFile := o.file.LoadBalancer.Address
+		isOurs := slices.ContainsFunc(staying, isPeer) || len(staying) == 0 && (inFile == "" || uses(inFile))
+		if m.Entry.Reset && !isOurs {
+			m.Inspected, m.Problem = false, m.At(health.ErrReused)
 		}
 	}
 }

@@ -136,6 +136,9 @@ func (o *Options) AddDataDir(flags *pflag.FlagSet) {
 		"service names it")
 }
 
+// Changed reports whether the user has passed a flag.
+func (o *Options) Changed(flag string) bool { return o.flags.Changed(flag) }
+
 // Selection returns how the user has selected the cluster, for suggested commands.
 func (o *Options) Selection() health.Selection {
 	names := []string{"ssh-config", "ssh-key", "ssh-port", "ssh-user"}

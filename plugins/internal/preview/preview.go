@@ -19,7 +19,8 @@ type Preview struct {
 	APIVersion string `json:"apiVersion"`
 	Kind       string `json:"kind"`
 	Cluster    string `json:"cluster"`
-	FileSHA256 string `json:"fileSHA256"` // see config.File
+	CA         string `json:"ca,omitempty"` // fingerprint; empty for a new cluster
+	FileSHA256 string `json:"fileSHA256"`   // see config.File
 
 	Changes      []Change      `json:"changes"`
 	Consequences []Consequence `json:"consequences"`

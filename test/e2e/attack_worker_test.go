@@ -117,6 +117,7 @@ func (s *site) neverPrints(texts ...string) {
 	s.t.Helper()
 	for _, command := range [][]string{
 		{haStatus}, {haStatus, "-o", "json"}, {haInit, "--dry-run", "-v"}, {haApply, "--dry-run", "-v"}, {haApply},
+		{haApply, "--dry-run", "-o", "json"},
 	} {
 		r := s.run(s.t.Context(), command[0], append(command[1:], "-f", "cluster.yaml")...)
 		for _, text := range texts {

@@ -124,5 +124,5 @@ func TestBenchRecoverUpgrade(t *testing.T) {
 		}
 		return nil
 	})
-	s.says(s.apply(0), "Nothing to change")
+	s.says(s.apply(0), "Nothing changed")
 }

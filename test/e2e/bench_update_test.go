@@ -88,14 +88,18 @@ func TestBenchUpdateWorkers(t *testing.T) {
 	s.must(err)
 	r := &replay{host: s.host("worker-1"), config: &ssh.ServerConfig{NoClientAuth: true}}
 	r.config.AddHostKey(signer)
+	realAddress := regexp.MustCompile(`\b` + regexp.QuoteMeta(r.host.Address().String()) + `\b`)
 	var entries strings.Builder
 	for i := range workers {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		s.must(err)
 		defer listener.Close()
-		go r.serve(t.Context(), listener, fmt.Sprint("simulated-", i))
-		fmt.Fprintf(&entries, "    - {role: worker, environment: {A: b}, k0sBinaryPath: %s, ssh: {address: 127.0.0.1, port: %d, keyPath: %s, hostKey: %s}}\n",
-			k0sExecutable, listener.Addr().(*net.TCPAddr).Port, s.KeyPath(), bytes.TrimSpace(ssh.MarshalAuthorizedKey(signer.PublicKey())))
+		address := fmt.Sprint("198.18.0.", i+1) // ha apply refuses hosts that have the same one
+		go r.serve(t.Context(), listener, func(output string) string {
+			return realAddress.ReplaceAllString(strings.ReplaceAll(output, r.host.Name(), fmt.Sprint("simulated-", i)), address)
+		})
+		fmt.Fprintf(&entries, "    - {role: worker, privateAddress: %s, environment: {A: b}, k0sBinaryPath: %s, ssh: {address: 127.0.0.1, port: %d, keyPath: %s, hostKey: %s}}\n",
+			address, k0sExecutable, listener.Addr().(*net.TCPAddr).Port, s.KeyPath(), bytes.TrimSpace(ssh.MarshalAuthorizedKey(signer.PublicKey())))
 	}
 	s.editFile("  k0s:\n", entries.String()+"  k0s:\n")
 	shrink(t)
@@ -119,8 +123,8 @@ type replay struct {
 	outputs sync.Map
 }
 
-// serve accepts one connection, as the host with this name.
-func (r *replay) serve(ctx context.Context, listener net.Listener, name string) {
+// serve accepts one connection. The function disguise turns the real host's output into that of the simulated one.
+func (r *replay) serve(ctx context.Context, listener net.Listener, disguise func(string) string) {
 	conn, err := listener.Accept()
 	if err != nil {
 		return
@@ -133,7 +137,7 @@ func (r *replay) serve(ctx context.Context, listener net.Listener, name string) 
 	go ssh.DiscardRequests(requests)
 	for c := range channels {
 		if channel, requests, err := c.Accept(); err == nil {
-			go r.respond(ctx, channel, requests, name)
+			go r.respond(ctx, channel, requests, disguise)
 		}
 	}
 }
@@ -144,7 +148,7 @@ var endOfQuery = regexp.MustCompile(`\$error" '\n(\w+)\n'\n$`)
 // endOfGreeting matches the line that every command prints first.
 var endOfGreeting = regexp.MustCompile(`^\s*.*\n`)
 
-func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-chan *ssh.Request, name string) {
+func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-chan *ssh.Request, disguise func(string) string) {
 	defer channel.Close()
 	request := <-requests
 	if request == nil { // a spare session
@@ -157,13 +161,13 @@ func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-ch
 	for lines := bufio.NewScanner(channel); lines.Scan(); {
 		stdin += lines.Text() + "\n"
 		if mark := endOfQuery.FindStringSubmatch(stdin); mark != nil {
-			out, _ := r.run(ctx, payload.Command, strings.ReplaceAll(stdin, mark[1], "THE-MARK"), name)
+			out, _ := r.run(ctx, payload.Command, strings.ReplaceAll(stdin, mark[1], "THE-MARK"), disguise)
 			// Each query runs in a new shell here, but a real one only prints the end of its greeting once.
 			fmt.Fprintln(channel, strings.ReplaceAll(strings.TrimPrefix(out, greeting), "THE-MARK", mark[1]))
 			stdin, greeting = "", endOfGreeting.FindString(out)
 		}
 	}
-	out, err := r.run(ctx, payload.Command, stdin, name)
+	out, err := r.run(ctx, payload.Command, stdin, disguise)
 	fmt.Fprintln(channel, out)
 	var exit struct{ Status uint32 }
 	if err != nil {
@@ -172,12 +176,12 @@ func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-ch
 	channel.SendRequest("exit-status", false, ssh.Marshal(exit))
 }
 
-func (r *replay) run(ctx context.Context, command, stdin, name string) (string, error) {
+func (r *replay) run(ctx context.Context, command, stdin, disguise func(string) string) (string, error) {
 	const latency = 100 * time.Millisecond // of the network and the command
 	run, _ := r.outputs.LoadOrStore(command+stdin, sync.OnceValues(func() (string, error) {
 		return r.host.Exec(ctx, command, strings.NewReader(stdin))
 	}))
 	out, err := run.(func() (string, error))()
 	time.Sleep(latency)
-	return strings.ReplaceAll(out, r.host.Name(), name), err
+	return disguise(out), err
 }

@@ -23,10 +23,10 @@ func byHand(repair func(*round, command)) func(*round, command) []result {
 		later := []command{
 			{plugin: haBackup, args: []string{"--output-file", "later.tar.gz", "--yes", "--timeout=30s"}},
 			{plugin: haRecover, args: []string{"--yes"}},
-			{plugin: haApply, args: []string{"--yes"}},
 		}
-		if !slices.Contains(c.args, fromBackup) { // ha init would create a new cluster on the empty hosts
-			later = append(later, command{plugin: haInit, args: []string{"--timeout=1m"}})
+		if !slices.Contains(c.args, fromBackup) { // these would create a new cluster on the empty hosts
+			later = append(later, command{plugin: haInit, args: []string{"--timeout=1m"}},
+				command{plugin: haApply, args: []string{"--yes", "--timeout=1m"}})
 		}
 		later = slices.DeleteFunc(later, func(other command) bool { return other.plugin == c.plugin })
 		r.rivals = append(r.rivals, r.execute(r.t.Context(), pick(r.random, later)))

@@ -5,7 +5,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -45,9 +44,9 @@ func each(do func(*lab.Host, context.Context) error, names ...string) func(*site
 }
 
 // user returns a function that runs one of our commands with the cluster file.
-func user(words ...string) func(*site) {
+func user(command string) func(*site) {
 	return func(s *site) {
-		s.runAsUser(slices.Concat([]string{"kubectl"}, words, []string{"-f", "cluster.yaml"}))
+		s.runAsUser([]string{"kubectl", "ha", command, "-f", "cluster.yaml"})
 	}
 }
 
@@ -56,7 +55,7 @@ func resetFile(s *site) { s.write(clusterFile{members: controller(guide...)}) }
 
 // replaced returns a function that replaces hosts with new machines, and adds them to the control plane.
 func replaced(names ...string) func(*site) {
-	return inOrder(each((*lab.Host).Reset, names...), resetFile, user("ha join"))
+	return inOrder(each((*lab.Host).Reset, names...), resetFile, user(haJoin))
 }
 
 func hostIncidents() []incident {
@@ -81,7 +80,7 @@ func hostIncidents() []incident {
 		},
 		{
 			name: "a controller returns after a recovery", finding: health.MemberRemoved,
-			cause: inOrder(each((*lab.Host).Kill, cp2, cp3), user("ha recover"), each((*lab.Host).Start, cp2, cp3)),
+			cause: inOrder(each((*lab.Host).Kill, cp2, cp3), user(haRecover), each((*lab.Host).Start, cp2, cp3)),
 			then:  on("ls /var/lib/kubectl-ha/etcd-*/member/snap/db", cp2, cp3),
 		},
 		{
@@ -109,9 +108,9 @@ func hostIncidents() []incident {
 					members[i].labels = "topology.kubernetes.io/zone=" + zone
 				}
 				s.write(clusterFile{members: members})
-				user("ha apply")(s)
+				user(haApply)(s)
 			},
-			byHand: inOrder(resetFile, user("ha apply")), // the lab has no zones to move a controller to
+			byHand: inOrder(resetFile, user(haApply)), // the lab has no zones to move a controller to
 		},
 	}
 }
@@ -152,19 +151,25 @@ func componentIncidents() []incident {
 		{
 			name: "an update was interrupted", finding: health.Interrupted,
 			cause: func(s *site) {
+				s.changeSecond()
 				ctx, kill := context.WithCancel(s.t.Context())
 				defer kill()
 				go func() {
-					_, _ = s.host(cp1).Exec(ctx, "until [ -e /var/lib/k0s/kubectl-ha.update ]; do sleep 0.1; done", nil)
+					_, _ = s.host(cp2).Exec(ctx, "until [ -e /var/lib/k0s/kubectl-ha.update ]; do sleep 0.1; done", nil)
 					kill()
 				}()
-				s.run(ctx, haRestart, "-f", "cluster.yaml", "--yes")
+				s.run(ctx, haApply, "-f", "cluster.yaml", "--yes")
 			},
+			then: inOrder(resetFile, user(haApply)),
+		},
+		{
+			name: "a restart was interrupted", finding: health.Interrupted,
+			cause: func(s *site) { s.killedAt("restart-controllers", haRestart, "--yes") },
 		},
 		{
 			name: "a removal was interrupted", finding: health.Interrupted,
 			cause: func(s *site) { s.killedAt("close-connections", haEject, cp2, "--yes", "--skip-snapshot") },
-			then:  inOrder(resetFile, user("ha join")),
+			then:  inOrder(resetFile, user(haJoin)),
 		},
 	}
 }
@@ -208,7 +213,7 @@ func etcdIncidents() []incident {
 		},
 		{
 			name: "etcd is fragmented", finding: health.EtcdAlmostFull,
-			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user("ha apply")),
+			cause: (*site).fragmentEtcd, then: inOrder(resetFile, user(haApply)),
 		},
 		{
 			name: "a firewall blocks one member", finding: health.EtcdIsolated,
@@ -271,7 +276,7 @@ func signEtcdCA(days int) func(*site) {
 // fragmentEtcd lowers etcd's quota to 32 MiB, and fills more than 80% of it with keys that it then deletes.
 func (s *site) fragmentEtcd() {
 	s.editFile("        api:", "        storage: {etcd: {extraArgs: {quota-backend-bytes: \"33554432\"}}}\n        api:")
-	user("ha apply")(s)
+	user(haApply)(s)
 	ctx, client := s.t.Context(), s.etcd(guide[0])
 	for i := 0; ; i++ {
 		status, err := client.Status(ctx, client.Endpoints()[0])

@@ -36,8 +36,8 @@ func (s *site) haJoin(code int, args ...string) result {
 func TestJoin(t *testing.T) {
 	s := newSite(t, "guide", "cp4", "cp5:bare")
 	s.write(clusterFile{members: controller(guide...)})
-	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane") || !strings.Contains(r.stderr, "kubectl ha init") {
-		t.Error("without a control plane, the error must suggest ha init")
+	if r := s.haJoin(3); !strings.Contains(r.stderr, "no control plane") || !strings.Contains(r.stderr, "kubectl ha apply") {
+		t.Error("without a control plane, the error must suggest ha apply")
 	}
 	s.mustInit()
 	s.checkControlPlane(3)

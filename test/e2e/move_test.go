@@ -19,10 +19,10 @@ func TestMove(t *testing.T) {
 	keys := s.objectKeys(s.etcdList(0).leader())
 
 	s.move(guide[0])
-	s.says(s.apply(0, "--dry-run"), "peerAddress: "+s.host(guide[0]).Address().String())
+	s.says(s.apply(0, "--dry-run"), s.host(guide[0]).Address().String())
 	s.killedAt("restart-moved", haApply, "--yes")
 	s.apply(0)
-	s.says(s.apply(0), "Nothing to change")
+	s.says(s.apply(0), "Nothing changed")
 
 	s.status(0, "-f", s.path("cluster.yaml"), "--wait=2m")
 	s.checkServers(loadBalancer, guide...)

@@ -19,10 +19,10 @@ func (s *site) apply(code int, args ...string) result {
 	return s.ha(haApply, code, args...)
 }
 
-// ha is like apply, for any command that has --yes.
+// ha is like apply, for any command that has --yes. That flag has a value, or it would swallow the name of a subcommand.
 func (s *site) ha(command string, code int, args ...string) result {
 	s.t.Helper()
-	r := s.run(s.t.Context(), command, append([]string{"-f", s.path("cluster.yaml"), "--yes"}, args...)...)
+	r := s.run(s.t.Context(), command, append([]string{"-f", s.path("cluster.yaml"), "--yes=true"}, args...)...)
 	s.t.Logf("ha %s %s: exit code %d after %s\n%s%s", command, strings.Join(args, " "), r.code, r.took.Round(time.Millisecond),
 		r.stderr, r.stdout)
 	if r.code != code {

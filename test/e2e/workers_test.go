@@ -32,12 +32,12 @@ func TestWorkers(t *testing.T) {
 			}
 		}
 		s.write(file)
-		if r := s.apply(0, "--dry-run"); strings.Count(r.stdout, "+welcome") != 2 || strings.Contains(r.stdout, "hunter2") {
+		if r := s.apply(0, "--dry-run", "-v"); strings.Count(r.stdout, "+welcome") != 2 || strings.Contains(r.stdout, "hunter2") {
 			s.t.Error("a dry run must show the file once for the controller and once for all workers, and no secret")
 		}
 		s.says(s.apply(3, "--yes=false"), "API is down")
 		s.must(s.host(first).Kill(s.t.Context()))
-		s.says(s.apply(0), s.host(first).Address().String())
+		s.says(s.apply(1), s.host(first).Address().String())
 		s.must(s.host(first).Start(s.t.Context()))
 		s.apply(0)
 		for _, name := range all {
@@ -133,7 +133,7 @@ func TestWorkersJoin(t *testing.T) {
 	s.checkNodes(listed, unlisted, bare)
 	s.says(s.haJoin(0), "Nothing changed")
 	s.says(s.mustInit(), "Nothing changed")
-	s.says(s.apply(0, "--dry-run"), "Nothing to change on 3 hosts")
+	s.apply(0, "--dry-run", "--exit-code")
 }
 
 // protectedPod runs a pod with an emptyDir volume, which a PodDisruptionBudget protects until allow is called.

@@ -164,7 +164,8 @@ func TestManifests(t *testing.T) {
 		}
 		s.says(s.status(1, "-f", "cluster.yaml", "-o", "json"), string(health.ChartsDiffer))
 		s.ha(haMaintenance, 3, "start", leader, "--dry-run")
-		s.ha(haRestart, 0)
+		s.says(s.ha(haRestart, 3), "--confirm-releases=release") // a restart would keep the wrong charts
+		s.apply(0)
 		s.checkUpdated()
 	})
 	run("a dead controller", func(s *site) {

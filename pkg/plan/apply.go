@@ -178,8 +178,8 @@ func newWorkers(s *health.Snapshot) []worker {
 	})
 }
 
-// unblockWithUpdate updates first if the other stages need that. An interrupted update can have left a controller
-// broken. And no controller can stop while the next leader of k0s would deploy other workloads.
+// unblockWithUpdate updates first if the other stages need that. A wrong setting or an interrupted update can have
+// broken a controller. And no controller can stop while k0s's next leader would deploy other workloads.
 func (g Apply) unblockWithUpdate(s *health.Snapshot) (Stage, bool) {
 	isBroken := func(c controller) bool {
 		return c.Unfinished.Update && (!isReady(c, s.Etcd.Members) || c.Config != nil)

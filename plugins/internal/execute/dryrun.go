@@ -41,7 +41,7 @@ func (e *Executor) PrintSteps(ctx context.Context, p plan.Plan) error {
 // that runs as root, even on hosts that only an earlier stage makes new.
 func (e *Executor) laterStep(action plan.Action) step.Step {
 	switch action.(type) {
-	case plan.PrepareHosts, plan.RunHooks,
+	case plan.PrepareHosts, plan.RunHooks, plan.UpdateControllers, plan.UpdateWorkers,
 		plan.RestoreFiles, plan.StageVersion: // the first stage's checks have found the files and the version
 		return e.step(action)
 	}

@@ -182,7 +182,9 @@ func newWorkers(s *health.Snapshot) []worker {
 // broken a controller. And no controller can stop while k0s's next leader would deploy other workloads.
 func (g Apply) unblockWithUpdate(s *health.Snapshot) (Stage, bool) {
 	isBroken := func(c controller) bool {
-		return c.Unfinished.Update && (!isReady(c, s.Etcd.Members) || c.Config != nil)
+		node, hasNode := s.NodeOf(c.Host)
+		return c.Unfinished.Update && (!isReady(c, s.Etcd.Members) || c.Config != nil) ||
+			differs(c.Drift) && hasNode && !node.Ready && !node.NoNetwork
 	}
 	if len(g.done) > 0 && g.done[len(g.done)-1].updates() || !hasDrift(s) ||
 		!slices.ContainsFunc(reachable(s), isBroken) && len(health.LeaderChange(s)) == 0 {

@@ -27,7 +27,10 @@ type Drift struct {
 	InstallsCharts bool        // Helm is enabled after the update
 	Dynamic        bool        // it uses the ClusterConfig object after the update
 
-	// A repair changes neither k0s's version nor whether the cluster uses the ClusterConfig object.
+	GainsNode bool // its role changes to controller+worker
+	LosesNode bool // its role is controller, but it still has a kubelet or a Node; NodeChanges says so, too
+
+	// A repair changes neither k0s's version nor whether the cluster uses the ClusterConfig object. It keeps a kubelet.
 	Repairable    bool // other settings differ
 	RepairDynamic bool // it uses the object after a repair
 }
@@ -35,6 +38,9 @@ type Drift struct {
 // ClusterDrift says how the cluster as a whole differs from the cluster file. It's only observed for ha apply.
 type ClusterDrift struct {
 	Quota int64 // of etcd in the cluster file, in bytes; negative if there's no limit
+
+	NeedsSyncer  bool // the cluster file enables the syncer
+	UnusedSyncer bool // it doesn't, but a command has installed the syncer
 
 	// The other fields are about the ClusterConfig object of k0s's dynamic configuration.
 	Unknown      *Cause      `json:",omitempty"` // why it couldn't be compared

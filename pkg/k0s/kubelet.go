@@ -1,12 +1,15 @@
 package k0s
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
 	"regexp"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // serverPattern matches the line with the API server's URL in a kubeconfig from k0s. Its groups are the text before the
@@ -69,4 +72,23 @@ func withServer(kubeconfig []byte, server string) []byte {
 		match := serverPattern.FindSubmatch(line)
 		return append(append(append([]byte{}, match[1]...), server...), match[3]...)
 	})
+}
+
+// RemoveKubelet cleans up a controller that no longer runs a kubelet. It kills the containers, which outlive k0s, and
+// deletes no files of pods or volumes.
+//
+// It deletes the kubelet's credentials, because k0s would use them again even if they've expired (k0s v1.36.3,
+// pkg/component/worker/utils.go). Like `k0s reset`, it deletes kube-router's bridge, because a new Node gets other
+// addresses for its pods.
+func (n *Instance) RemoveKubelet(ctx context.Context) error {
+	if err := n.KillContainers(ctx); err != nil {
+		return err
+	}
+	pki := path.Join(cmp.Or(n.KubeletRootDir, path.Join(n.dataDir(), "kubelet")), "pki")
+	command := shell.Format("ip link delete kube-bridge 2>/dev/null; rm -f -- %s %s %s/kubelet-client-*.pem",
+		containerdSocket, n.kubeletConfig(), pki)
+	if _, err := n.Conn.Output(ctx, command, nil); err != nil {
+		return fmt.Errorf("deleting the kubelet's credentials: %w", err)
+	}
+	return nil
 }

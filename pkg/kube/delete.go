@@ -10,6 +10,7 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
 // These functions delete the objects of a removed controller. If an object no longer exists, that's not an error.
@@ -117,4 +118,15 @@ func (c *Cluster) DeleteSyncer(ctx context.Context, secret string) error {
 		return err
 	}
 	return deleteError("Deployment", SyncerName, deployments.Delete(ctx, SyncerName, options))
+}
+
+// Delete deletes objects, in the given order.
+func (c *Cluster) Delete(ctx context.Context, objects ...*unstructured.Unstructured) error {
+	for _, o := range objects {
+		err := c.Dynamic.Resource(resourceOf(o)).Namespace(o.GetNamespace()).Delete(ctx, o.GetName(), metav1.DeleteOptions{})
+		if err := deleteError(o.GetKind(), o.GetName(), err); err != nil {
+			return err
+		}
+	}
+	return nil
 }

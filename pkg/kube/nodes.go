@@ -95,6 +95,11 @@ func (c *Cluster) AllowSyncerOn(ctx context.Context, name string) error {
 	return c.patchNode(ctx, name, "labels", SyncerNodeLabel, "true")
 }
 
+// ForbidSyncerOn removes SyncerNodeLabel from a Node.
+func (c *Cluster) ForbidSyncerOn(ctx context.Context, name string) error {
+	return c.patchNode(ctx, name, "labels", SyncerNodeLabel, "")
+}
+
 // MarkNode is like MarkEtcdMember, for the Node of a worker.
 func (c *Cluster) MarkNode(ctx context.Context, name, by string) error {
 	return c.patchNode(ctx, name, "annotations", DrainAnnotation, by)

@@ -3,7 +3,6 @@ package kube
 import (
 	"context"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
@@ -21,14 +20,4 @@ func (c *Cluster) Releases(ctx context.Context) ([]k0s.Release, error) {
 		}
 	}
 	return releases, err
-}
-
-// K0sLeader returns the invocation ID of the k0s process that applies manifests and charts. It's empty if there's none.
-func (c *Cluster) K0sLeader(ctx context.Context) (string, error) {
-	lease, err := c.Client.CoordinationV1().Leases(corev1.NamespaceNodeLease).Get(ctx, "k0s-endpoint-reconciler",
-		metav1.GetOptions{})
-	if err != nil || lease.Spec.HolderIdentity == nil {
-		return "", err
-	}
-	return *lease.Spec.HolderIdentity, nil
 }

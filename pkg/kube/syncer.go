@@ -128,3 +128,16 @@ func (c *Cluster) HasSyncer(ctx context.Context) (bool, error) {
 	}
 	return err == nil, nil
 }
+
+// OwnsSyncer reports whether Apply has created the syncer's namespace, rather than the user's own tools.
+func (c *Cluster) OwnsSyncer(ctx context.Context) (bool, error) {
+	namespace, err := c.Client.CoreV1().Namespaces().Get(ctx, SyncerNamespace, metav1.GetOptions{})
+	if apierrors.IsNotFound(err) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("reading Namespace %s: %w", SyncerNamespace, err)
+	}
+	isOurs := func(f metav1.ManagedFieldsEntry) bool { return f.Manager == fieldManager }
+	return namespace.DeletionTimestamp == nil && slices.ContainsFunc(namespace.ManagedFields, isOurs), nil
+}

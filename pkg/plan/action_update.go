@@ -155,11 +155,13 @@ func (UpdateClusterConfig) effect(p prediction) { p.Drift.Changes, p.Drift.Worke
 type UpdateControllers struct {
 	Restarting
 	Losses
+	Drain []Host // lose their kubelets; they're only drained if their Nodes are ready by then
 }
 
 // Describe implements Action.
 func (a UpdateControllers) Describe() Description {
-	return a.describe("update-controllers", "Update the controllers", a.consequences()...)
+	drains := Consequence{EvictsPods, "For the new role, the command drains %s first.", a.Drain}
+	return a.describe("update-controllers", "Update the controllers", append(a.consequences(), drains)...)
 }
 
 func (a UpdateControllers) effect(p prediction) {
@@ -190,7 +192,7 @@ func applySettings(h *health.Host) {
 		h.Version, d.Version = d.Upgrade, d.Upgrade
 	}
 	d.Changes, d.Repairable, d.WorkerConfig, d.QuotaDiffers, h.Unfinished.Update = nil, false, false, false, false
-	d.Upgrade, d.PreviousVersion, d.Inherited = "", "", nil
+	d.Upgrade, d.PreviousVersion, d.Inherited, d.GainsNode = "", "", nil, false
 }
 
 // certificateLifetime is k0s's default.
@@ -230,4 +232,20 @@ func (a UpdateWorkers) effect(p prediction) {
 		applySettings(&w.Host)
 		w.Service, w.Drift.Running = "active", true
 	})
+}
+
+// RemoveSyncer uninstalls a syncer that the cluster file no longer enables.
+type RemoveSyncer struct{}
+
+// Describe implements Action.
+func (RemoveSyncer) Describe() Description {
+	namespace := []Host{{ID: kube.SyncerNamespace, Name: kube.SyncerNamespace}}
+	return Description{ID: "remove-syncer", Title: "Remove the syncer", Consequences: []Consequence{
+		{NoRisk, "The syncer's namespace %s will be deleted, with everything in it.", namespace},
+	}}
+}
+
+func (RemoveSyncer) effect(p prediction) {
+	p.Drift.UnusedSyncer = false
+	p.changeObjects(func(o *health.Objects) { o.Syncer, o.SyncerRenewed = nil, time.Time{} })
 }

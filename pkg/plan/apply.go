@@ -34,6 +34,9 @@ func (g Apply) next(s *health.Snapshot) Stage {
 	if stage, needed := g.repair(s); needed {
 		return stage
 	}
+	if problems := controllersAsWorkers(s); len(problems) > 0 {
+		return refuse(problems...)
+	}
 	if problems := missingControllers(s); len(problems) > 0 {
 		return refuse(problems...)
 	}
@@ -243,6 +246,9 @@ func setUpAll(s *health.Snapshot) Stage {
 	}
 	stage := setUp(s, on(nil, postponed...).Hosts)
 	stage.require(KubeconfigIsOurs)
+	if i := slices.Index(stage.Actions, Action(SyncerHelper)); i >= 0 && s.Drift.UnusedSyncer {
+		stage.Actions[i] = RemoveSyncer{} // it would undo changes to HAProxy, because its helper isn't updated
+	}
 	for i, a := range stage.Actions {
 		if install, installs := a.(InstallPackages); installs {
 			install.Running = upgrading

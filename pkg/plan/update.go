@@ -17,7 +17,7 @@ const (
 	SettingsAreValid  Check = "k0s and its components accept the new settings, and the files that those name exist"
 	SecretsStayUsable Check = "every API server can read encrypted objects, during the update and after it"
 	UpgradeHasSource  Check = "the hosts can get the new k0s"
-	WorkersCanDrain   Check = "the pods of workers that get a new version can be evicted"
+	WorkersCanDrain   Check = "the pods of workers with a new version, and of controllers with a new role, can be evicted"
 )
 
 // diffsOf returns how the hosts and the ClusterConfig object differ from the cluster file. While k0s is in a crash
@@ -52,7 +52,8 @@ func (g Apply) update(s *health.Snapshot) Stage {
 				filter(allWorkers, func(w worker) bool { return condition(w.Drift) })...)
 		}
 		drained = filter(workers, func(w worker) bool { return upgrades(w.Drift) && w.Drift.Running && !g.SkipDrain })
-		restart = UpdateControllers{Restarting: restartOf(s, controllers)}
+		emptied = filter(controllers, func(c controller) bool { return c.Drift.LosesNode && !g.SkipDrain })
+		restart = UpdateControllers{Restarting: restartOf(s, controllers), Drain: on(emptied).Hosts}
 		object  = UpdateClusterConfig{Losses: lossesOf(s, voters, controllers)}
 	)
 	if !objectDiffers(s) {
@@ -64,15 +65,15 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	stage.add(
 		CopyBundles{where(func(d health.Drift) bool { return d.Bundles })},
 		UpdateNodes{
-			On:      where(func(d health.Drift) bool { return len(d.NodeChanges) > 0 }),
+			On:      where(func(d health.Drift) bool { return len(d.NodeChanges) > 0 && !d.LosesNode }),
 			Evicted: where(func(d health.Drift) bool { return d.Evicts }).Hosts,
 		},
 	)
 	stage.addIf(newConfig, MarkWorkers{on(nil, workers...)})
 	stage.addIf(objectDiffers(s), object)
-	stage.add(restart)
+	stage.add(restart, DeleteNodes{where(losesNode)})
 	// The controllers' own kubelets have started before k0s's leader had the new settings for them.
-	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && newConfig })
+	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && !c.Drift.LosesNode && newConfig })
 	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets))})
 	stage.add(UpdateWorkers{
 		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, NewConfig: newConfig,
@@ -82,6 +83,7 @@ func (g Apply) update(s *health.Snapshot) Stage {
 
 	if healthy {
 		stage.refuse(checkDrift(s, voters, controllers, workers)...)
+		stage.refuse(checkSyncerKeepsNode(s, where(losesNode)))
 		stage.Checks = append(stage.Checks, BalancerForwards, SettingsAreValid, SecretsStayUsable, UpgradeHasSource,
 			WorkersCanDrain)
 	}
@@ -125,11 +127,13 @@ func inUpdateOrder(s *health.Snapshot, controllers []controller) []controller {
 	order := func(c controller) int {
 		switch {
 		case c.K0sLeader: // it works, even if its update was interrupted
-			return 4
+			return 5
 		case c.Unfinished.Update:
 			return 0
 		case !c.Running:
 			return 1
+		case c.Drift.LosesNode: // its pods may need the Node that another controller gains
+			return 4
 		case c.MemberID != s.Etcd.Leader():
 			return 2
 		}

@@ -26,6 +26,7 @@ type dialog struct {
 
 // warn names the volumes that only exist on a Node that leaves.
 func (d *dialog) warn(ctx context.Context, p plan.Plan) {
+	execute.WarnOfVolumes(ctx, d.Executor.Scope(), d.Executor.FormerNodes(p)...)
 	for _, r := range removals(p) {
 		if node, found := r.NodeIn(d.Executor.State().Objects.Nodes); found {
 			execute.WarnOfVolumes(ctx, d.Executor.Scope(), node.Name)

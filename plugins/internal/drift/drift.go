@@ -57,6 +57,9 @@ type Update struct {
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
 	Fields     []config.Change          // that differ in it
+	FormerNode string                   // that it has despite the role controller; set by CompareNodes
+
+	Moved []config.Change // fields of its entry that say where k0s is, although it's somewhere else
 
 	wanted config.K0s // from the cluster file
 }
@@ -118,10 +121,16 @@ func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
 }
 
 // ForRepair returns a copy of a controller's update that keeps the version, because a new one needs a healthy control
-// plane. The flags replace those of k0sconfig.InstallFlags.
+// plane. It also keeps the kubelet, because the Node has to be drained first. The flags replace those of
+// k0sconfig.InstallFlags.
 func (u *Update) ForRepair(flags []string) *Update {
 	repair := *u
-	repair.Upgrade, repair.Install = "", u.Installation("", flags...)
+	if u.HasKubelet() && !u.Entry.RunsKubelet() {
+		m, entry := *u.Machine, *u.Entry
+		entry.Role, entry.NoTaints = config.RoleControllerWorker, u.Controller.ServiceFlags().NoTaints()
+		m.Entry, repair.Machine = &entry, &m
+	}
+	repair.Upgrade, repair.Install = "", repair.Installation("", flags...)
 	repair.Changes = repair.describe()
 	return &repair
 }
@@ -135,6 +144,9 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error
 		return err
 	}
 	if u.Files, err = u.ChangedFiles(ctx, local, u.Upgrade != ""); err != nil {
+		return err
+	}
+	if u.Moved, err = u.comparePlaces(ctx); err != nil {
 		return err
 	}
 	if u.Controller != nil {
@@ -195,7 +207,10 @@ func (u *Update) Inherited() []Change {
 }
 
 func (u *Update) describe() []Change {
-	changes := changesOf("k0s.yaml", u.Fields)
+	changes := append(changesOf("entry", u.Moved), changesOf("k0s.yaml", u.Fields)...)
+	if u.Controller != nil && len(u.Service.Args) > 0 && u.RunsWorker() != u.Entry.RunsKubelet() {
+		changes = append(changes, Change{"role", "change it to " + string(u.Entry.Role)})
+	}
 	if u.Upgrade != "" {
 		changes = append(changes, Change{"k0s", u.Service.Version + " → " + u.Upgrade})
 	}
@@ -245,7 +260,7 @@ func (d *Drift) CompareObject(ctx context.Context, timeout time.Duration) (err e
 		return nil
 	}
 	for _, u := range d.Controllers {
-		if d.Dynamic, err = u.compareObject(ctx); err == nil {
+		if d.Dynamic, err = u.compareObject(ctx, slices.ContainsFunc(d.Controllers, (*Update).dynamic)); err == nil {
 			break
 		}
 	}
@@ -255,7 +270,7 @@ func (d *Drift) CompareObject(ctx context.Context, timeout time.Duration) (err e
 	return err
 }
 
-func (u *Update) compareObject(ctx context.Context) (d Dynamic, err error) {
+func (u *Update) compareObject(ctx context.Context, inUse bool) (d Dynamic, err error) {
 	k, err := u.Controller.API(ctx)
 	if err != nil {
 		return d, err
@@ -267,6 +282,9 @@ func (u *Update) compareObject(ctx context.Context) (d Dynamic, err error) {
 	previous := u.Controller.Config // k0s has created the object from it
 	if parsed, err := config.ParseObject([]byte(applied)); applied != "" && err == nil {
 		previous = parsed
+	}
+	if !inUse { // otherwise, settings would return that the user has removed since
+		previous = live
 	}
 	d.Object = u.Config.AppliedTo(live, previous)
 	d.Fields, err = u.compareConfig(ctx, d.Object, live)

@@ -1,18 +1,22 @@
 package drift
 
 import (
+	"cmp"
 	"maps"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
-// NodeUpdate is what has to change in the labels and taints of a Node. That needs no restart.
+// NodeUpdate is what has to change in the labels and taints of a Node. That needs no restart. If the host has a
+// FormerNode, the change is its deletion.
 type NodeUpdate struct {
 	Name    string
 	Host    *Update
@@ -44,9 +48,14 @@ func registrationOf(args []string) registration {
 	return r
 }
 
-// CompareNodes adds the Nodes whose labels or taints differ from their hosts' flags in the cluster file.
+// CompareNodes adds the Nodes whose labels or taints differ from their hosts' flags in the cluster file, and those that
+// controllers no longer need.
 func (d *Drift) CompareNodes(nodes []kube.Node) {
 	for _, u := range d.Hosts() {
+		if u.FormerNode = u.formerNode(nodes); u.FormerNode != "" {
+			changes := []Change{{"Node", "delete it, because the role is controller"}}
+			d.Nodes = append(d.Nodes, &NodeUpdate{Name: u.FormerNode, Host: u, Changes: changes})
+		}
 		n := u.OwnNode(nodes)
 		if n == nil || !u.Entry.RunsKubelet() {
 			continue
@@ -55,6 +64,34 @@ func (d *Drift) CompareNodes(nodes []kube.Node) {
 			d.Nodes = append(d.Nodes, update)
 		}
 	}
+}
+
+// formerNode returns the name of the Node that a host with the role controller still has, or "". Once k0s runs without
+// a kubelet, only the Node is left. A worker can't pass its own off as that one, because it can't choose the name.
+func (u *Update) formerNode(nodes []kube.Node) string {
+	switch {
+	case u.Entry.RunsKubelet():
+		return ""
+	case u.RunsWorker():
+		return u.RunningNodeName()
+	}
+	isOwn := func(a netip.Addr) bool { return slices.Contains(u.Facts.Addresses, a) }
+	for _, n := range nodes {
+		if n.ControlPlane && (n.Name == u.KubeletName() || n.Name == u.NodeName()) && slices.ContainsFunc(n.Addresses, isOwn) {
+			return n.Name
+		}
+	}
+	return ""
+}
+
+// RunsWorker reports whether the running k0s has a kubelet.
+func (u *Update) RunsWorker() bool {
+	return u.Controller == nil || (&k0s.Status{Args: u.Service.Args}).EnablesWorker()
+}
+
+// RunningNodeName returns the Node name of the running k0s.
+func (u *Update) RunningNodeName() string {
+	return cmp.Or((&config.HostEntry{InstallFlags: u.Service.Args}).NodeName(), u.Name())
 }
 
 // restrictedLabel matches labels that a kubelet can't have set, whatever its host says about its flags.

@@ -94,6 +94,10 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.UpdateClusterConfig()
 	case plan.UpdateControllers:
 		return e.updater.UpdateControllers(a)
+	case plan.DeleteNodes:
+		return e.updater.DeleteNodes(a)
+	case plan.RemoveSyncer:
+		return syncerinstall.Uninstall(cp, lb)
 	case plan.RestartControllers:
 		return e.updater.RestartControllers(a)
 	case plan.RenewKubeconfigs:

@@ -110,7 +110,7 @@ func (e *Executor) checkNodes(ctx context.Context) (string, error) {
 	needsNetwork := k0sconfig.NeedsNetwork(e.cp, nodes)
 	var expected []kube.Node
 	for _, m := range controlplane.Machines(e.cp.Controllers()) {
-		if !m.Entry.RunsKubelet() {
+		if !m.Entry.RunsKubelet() || !m.HasKubelet() { // its role may change in a later stage
 			continue
 		}
 		n := nodeOf(nodes, m)

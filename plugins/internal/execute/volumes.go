@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
 
@@ -31,3 +32,6 @@ func WarnOfVolumes(ctx context.Context, cp *controlplane.Scope, nodes ...string)
 		}
 	}
 }
+
+// FormerNodes returns the names of the Nodes that a plan deletes, although their hosts stay in the cluster.
+func (e *Executor) FormerNodes(p plan.Plan) []string { return e.updater.FormerNodes(p) }

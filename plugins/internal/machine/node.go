@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -30,6 +31,15 @@ func (m *Machine) KubeletName() string {
 	}
 	service := config.HostEntry{InstallFlags: m.Facts.K0sArgs}
 	return cmp.Or(service.NodeName(), m.Name())
+}
+
+// HasKubelet reports whether k0s's service ran a kubelet when the host was inspected, or will do so on a new host. It
+// differs from the cluster file until ha apply has given a controller its new role.
+func (m *Machine) HasKubelet() bool {
+	if m.New || len(m.Facts.K0sArgs) == 0 || !m.Entry.IsController() {
+		return m.Entry.RunsKubelet()
+	}
+	return (&k0s.Status{Args: m.Facts.K0sArgs}).EnablesWorker()
 }
 
 // KubeletNames returns the KubeletName of each host that runs a kubelet.

@@ -25,7 +25,7 @@ func (m *Machine) Observed() health.Host {
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()
 	}
-	if m.Inspected && m.Entry.IsController() && m.Entry.RunsKubelet() {
+	if m.Inspected && m.Entry.IsController() && (m.Entry.RunsKubelet() || m.HasKubelet()) {
 		h.Node = m.KubeletName()
 	}
 	return h

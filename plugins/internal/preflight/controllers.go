@@ -1,13 +1,16 @@
 package preflight
 
 import (
+	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -135,11 +138,24 @@ func checkRole(cp *controlplane.Scope, m *controlplane.Controller) error {
 	switch {
 	case m.Running() && !strings.HasPrefix(m.Status().Role, "controller"):
 		return fmt.Errorf(otherRole, m.Status().Role, machine.ResetCommand(m.Entry))
-	case m.Facts.Services[k0s.WorkerService] == "active":
-		return fmt.Errorf(otherRole, "a worker", machine.ResetCommand(m.Entry))
+	case m.Facts.Services[k0s.WorkerService] == "active", m.New && slices.Contains(m.Facts.K0sArgs, "worker"):
+		return fmt.Errorf("k0s runs as a worker, not as a controller, and a role can't change like that: %s. If it's a "+
+			"worker of another cluster, reset it with `%s`", plan.ReplaceHost, machine.ResetCommand(m.Entry))
 	case m.Running() && cp.Observed(m).CA == "":
 		return fmt.Errorf("k0s is running, but its data isn't in %s: change dataDir%s", m.Entry.DataDirOrDefault(),
 			ToValue(m.Status().Vars.DataDir))
 	}
-	return nil
+	return checkDataDir(m.Machine)
+}
+
+// checkDataDir returns an error if a host only seems to be new, because k0s's service has another data directory.
+func checkDataDir(m *machine.Machine) error {
+	if !m.New || !m.Installed() || len(m.Facts.K0sArgs) == 0 {
+		return nil
+	}
+	used := cmp.Or((&k0s.Status{Args: m.Facts.K0sArgs}).DataDir(), k0s.DefaultDataDir)
+	if path.Clean(used) == path.Clean(m.Entry.DataDirOrDefault()) {
+		return nil
+	}
+	return fmt.Errorf("k0s is installed, but its data isn't in %s: change dataDir to %s", m.Entry.DataDirOrDefault(), used)
 }

@@ -22,8 +22,8 @@ func Workers(ctx context.Context, cp *controlplane.Scope, workers []*machine.Mac
 	return problems
 }
 
-// WorkerRoles returns an error for each of the reachable workers that runs a controller, or uses a restored copy of the
-// control plane.
+// WorkerRoles returns an error for each of the reachable workers that runs a controller, has its data elsewhere, or uses
+// a restored copy of the control plane.
 func WorkerRoles(ctx context.Context, cp *controlplane.Scope, workers []*machine.Machine) []error {
 	problems := checkServers(ctx, cp, workers)
 	for _, m := range workers {
@@ -31,6 +31,7 @@ func WorkerRoles(ctx context.Context, cp *controlplane.Scope, workers []*machine
 			problems = append(problems, m.At(fmt.Errorf("k0s runs as a controller, not as a worker: correct the host's "+
 				"role, or reset it with `%s`", machine.ResetCommand(m.Entry))))
 		}
+		problems = append(problems, machine.Problems(m.At(checkDataDir(m)))...)
 	}
 	return problems
 }

@@ -55,21 +55,24 @@ func checkVersion(u *drift.Update) error {
 
 // checkImmutable returns an error if a setting differs that can't change on a running host.
 func checkImmutable(u *drift.Update) error {
+	if len(u.Moved) > 0 {
+		c, fix := u.Moved[0], plan.ReplaceHost
+		if c.Path == "privateInterface" {
+			fix = "undo that edit. To give the controller another address, set privateAddress"
+		}
+		return fmt.Errorf("%s can't change from %s to %s on a running host: %s", c.Path, c.Before, c.After, fix)
+	}
 	if len(u.Service.Args) == 0 {
 		return checkFields(u.Fields)
 	}
-	const fix = "correct the cluster file, or remove the host with `kubectl ha eject` and add it again"
 	running, wanted := k0s.Status{Args: u.Service.Args}, k0s.Status{Args: u.Install.Args()}
-	name := cmp.Or((&config.HostEntry{InstallFlags: running.Args}).NodeName(), u.Name())
 	switch {
 	case running.KubeletRootDir() != wanted.KubeletRootDir():
-		return errors.New("kubeletRootDir can't change on a running host: " + fix)
-	case u.Entry.RunsKubelet() && name != u.NodeName():
-		return fmt.Errorf("its Node can't be renamed from %s to %s: %s", name, u.NodeName(), fix)
-	case providerID(running.Args) != providerID(wanted.Args):
-		return errors.New("the provider ID of a Node can't change: " + fix)
-	case running.EnablesWorker() && !wanted.EnablesWorker():
-		return errors.New("it runs pods, so its role can't change to controller: " + fix)
+		return errors.New("kubeletRootDir can't change on a running host: " + plan.ReplaceHost)
+	case u.RunsWorker() && u.RunningNodeName() != u.NodeName(): // also for a new role, whose last step looks for the Node
+		return fmt.Errorf("its Node can't be renamed from %s to %s: %s", u.RunningNodeName(), u.NodeName(), plan.ReplaceHost)
+	case u.RunsWorker() && u.Entry.RunsKubelet() && providerID(running.Args) != providerID(wanted.Args):
+		return errors.New("the provider ID of a Node can't change: " + plan.ReplaceHost)
 	case running.Disables(controlplane.Konnectivity) != wanted.Disables(controlplane.Konnectivity):
 		return errors.New("this command can't turn konnectivity on or off: correct --disable-components in the cluster file")
 	}

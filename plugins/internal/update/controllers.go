@@ -1,8 +1,13 @@
 package update
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -42,7 +47,12 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 			}
 			for i, u := range updates {
 				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})
-				if err := newAttempt(cp, u, nodes).run(ctx, restart); err != nil {
+				attempt := newAttempt(cp, u, nodes)
+				restart.Host.Drain = attempt.drainForRole(u.In(a.Drain), r.drain)
+				if u.UsesObject() && !r.cp.State.Drift.Exists && len(r.voters()) > 1 {
+					restart.Host.Await = slices.Insert(restart.Host.Await, 0, step.Step{Run: attempt.awaitObject})
+				}
+				if err := attempt.run(ctx, restart); err != nil {
 					return withRest(err, updates[i+1:])
 				}
 				u.Controller.Config = u.Config
@@ -50,6 +60,28 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 			return nil
 		},
 	}
+}
+
+// awaitObject waits until the ClusterConfig object exists. Only k0s's leader creates the object and its CRD, and only
+// while it starts with dynamic configuration. Other controllers wait for that (k0s v1.36.3, ClusterConfigInitializer).
+// A controller that has just restarted is never the leader, so this makes it one.
+func (a *attempt) awaitObject(ctx context.Context) error {
+	if !a.written {
+		return nil
+	}
+	k, err := a.cp.API(ctx)
+	if err != nil {
+		return err
+	}
+	name := cmp.Or((&config.HostEntry{InstallFlags: a.Install.Flags}).NodeName(), a.Name())
+	return a.cp.AwaitK0s(ctx, a.Machine, a.Name()+" has created the ClusterConfig object", func(ctx context.Context) error {
+		_, _, err := k.ClusterConfig(ctx)
+		if apierrors.IsNotFound(err) {
+			a.line().Update("making it k0s's leader, which creates the ClusterConfig object")
+			return cmp.Or(k.MoveK0sLeader(ctx, name), err)
+		}
+		return err
+	})
 }
 
 // RestartControllers carries out plan.RestartControllers.

@@ -56,6 +56,12 @@ func (r *Updater) Preview(v *preview.Preview, stage plan.Stage) {
 			for _, n := range r.nodes(a) {
 				v.Append(preview.Update, "the Node "+n.Name, n.Changes...)
 			}
+		case plan.DeleteNodes:
+			for _, name := range r.FormerNodes(plan.Plan{stage}) {
+				v.Append(preview.Remove, "the Node "+name, drift.Change{Where: "role", Text: "its host is only a controller"})
+			}
+		case plan.RemoveSyncer:
+			v.Append(preview.Remove, "the syncer", drift.Change{Where: "file", Text: "spec.syncer.enabled isn't true"})
 		case plan.UpdateClusterConfig:
 			v.Append(preview.Update, "the ClusterConfig object", r.drift.Dynamic.Changes...)
 		case plan.UpdateControllers:

@@ -39,12 +39,16 @@ type attempt struct {
 	cp      *controlplane.Scope
 	node    kube.Node // before the update
 	awaited string    // the Node that the settings on the host register; empty for none
+	written bool      // the host has the new settings
 }
 
 func newAttempt(cp *controlplane.Scope, u *drift.Update, nodes []kube.Node) *attempt {
 	a := &attempt{Update: u, cp: cp}
 	if n := u.OwnNode(nodes); n != nil {
 		a.node = *n
+	}
+	if i := slices.IndexFunc(nodes, func(n kube.Node) bool { return n.Name == u.FormerNode }); i >= 0 {
+		a.node = nodes[i] // k0s's service may no longer have its name
 	}
 	return a
 }
@@ -92,7 +96,7 @@ func (a *attempt) finish(ctx context.Context) error {
 
 // restore restores the saved settings. k0s uses them after its next start.
 func (a *attempt) restore(ctx context.Context) error {
-	a.awaited = a.node.Name
+	a.awaited, a.written = a.node.Name, false
 	upgraded, err := a.K0s.RestorePrevious(ctx, a.ServiceName())
 	if upgraded {
 		a.cp.Report.Warn(a.Name() + " keeps the new k0s, because the old etcd can no longer read the data: " +
@@ -103,7 +107,7 @@ func (a *attempt) restore(ctx context.Context) error {
 
 // write writes the new settings, except for manifests. k0s uses them after its next start.
 func (a *attempt) write(ctx context.Context) error {
-	if a.Entry.RunsKubelet() {
+	if a.written = true; a.Entry.RunsKubelet() {
 		a.awaited = cmp.Or(a.node.Name, a.NodeName())
 	}
 	if err := a.putFiles(ctx, slices.DeleteFunc(slices.Clone(a.Files), a.isManifest)); err != nil {

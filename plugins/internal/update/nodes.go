@@ -2,6 +2,7 @@ package update
 
 import (
 	"context"
+	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -49,14 +50,15 @@ func (r *Updater) UpdateNodes(a plan.UpdateNodes) step.Step {
 	}
 }
 
-// CheckDrains returns the pods that would stop the upgrade of a worker, once all controllers are done.
+// CheckDrains returns the pods that would stop the upgrade of a worker, or the change of a controller's role.
 func (r *Updater) CheckDrains(ctx context.Context, p plan.Plan) []error {
-	a, _ := plan.Find[plan.UpdateWorkers](p)
+	controllers, _ := plan.Find[plan.UpdateControllers](p)
+	workers, _ := plan.Find[plan.UpdateWorkers](p)
 	check := func(ctx context.Context, u *drift.Update) (err error) {
 		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && n.Ready {
 			_, err = rollout.DrainNode(r.cp, n.Name, r.drain).Detail(ctx)
 		}
 		return err
 	}
-	return machine.Problems(machine.Each(ctx, r.updates(a.Drain), r.cp.Parallel, check))
+	return machine.Problems(machine.Each(ctx, r.updates(slices.Concat(controllers.Drain, workers.Drain)), r.cp.Parallel, check))
 }

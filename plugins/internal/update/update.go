@@ -3,6 +3,7 @@
 package update
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -45,9 +46,11 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 		}
 	}
 	d.CompareNodes(s.Objects.Nodes)
-	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config)}
+	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), NeedsSyncer: cp.File.LoadBalancer.Syncer.Enabled}
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
-		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
+		var err error
+		s.Drift.UnusedSyncer, err = hasUnusedSyncer(ctx, cp)
+		s.Drift.Unknown = machine.CauseOf(cmp.Or(d.CompareObject(ctx, cp.Timeout), err))
 		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)
 		s.Drift.Changes, s.Drift.WorkerConfig = texts(d.Dynamic.Changes), hasWorkerConfig(d.Dynamic.Fields)
 		s.Drift.Immutable = machine.CauseOf(checkFields(d.Dynamic.Fields))
@@ -72,6 +75,21 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 		})
 	}
 	return d
+}
+
+// hasUnusedSyncer reports whether a command has installed a syncer that the cluster file no longer enables. Without
+// HAProxy hosts, the file may just lack its LoadBalancer document.
+func hasUnusedSyncer(ctx context.Context, cp *controlplane.Scope) (bool, error) {
+	if lb := cp.File.LoadBalancer; lb.Syncer.Enabled || len(lb.Hosts) == 0 || cp.Seed == nil || !cp.Observed(cp.Seed).Serving() {
+		return false, nil
+	}
+	ctx, cancel := cp.WithTimeout(ctx)
+	defer cancel()
+	k, err := cp.Seed.API(ctx)
+	if err != nil {
+		return false, err
+	}
+	return k.OwnsSyncer(ctx)
 }
 
 // findK0sLeader returns the controller that applies manifests and charts now, or nil if that's unknown.
@@ -106,6 +124,7 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 			repair := u.ForRepair(k0sconfig.KeptFlags(cp))
 			d.WorkerConfig, d.Charts, d.Dynamic = hasWorkerConfig(u.Fields), k0s.Charts(u.Config), u.UsesObject()
 			d.InstallsCharts = (&k0s.Status{Args: u.Install.Flags}).InstallsCharts()
+			d.GainsNode, d.LosesNode = u.Entry.RunsKubelet() && !u.HasKubelet(), u.FormerNode != ""
 			d.Inherited = texts(u.Inherited())
 			d.Repairable, d.RepairDynamic = len(repair.Changes) > 0, repair.UsesObject()
 		}

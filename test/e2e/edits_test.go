@@ -17,7 +17,7 @@ func TestEdits(t *testing.T) {
 	if k0sKind == k0sbin.StandIn {
 		t.Skip("the stand-in for k0s has no dynamic configuration")
 	}
-	s := newSite(t, "guide", "w1=10.10.20.2")
+	s := newSite(t, "guide", "worker-1")
 	first, last := guide[0], guide[2]
 	withPods := append(controller(guide[:2]...), controllerWorker(last)...)
 	const syncer = "syncer: {enabled: true, image: registry.example/ha-syncer}"
@@ -67,7 +67,7 @@ func TestEdits(t *testing.T) {
 		s.sh(loadBalancer, "test ! -e "+helperPath+" && ! grep ha-syncer /root/.ssh/authorized_keys")
 		s.awaitCommand(first, "! k0s kubectl get namespaces,clusterroles -o name | grep 'kubectl-ha\\|ha-syncer'")
 	})
-	final := clusterFile{members: append(withPods, worker("w1")...)}
+	final := clusterFile{members: append(withPods, worker("worker-1")...)}
 	run("back to controller+worker, with static configuration", func(s *site) {
 		s.write(final)
 		s.underLoad(func() { s.apply(0) })

@@ -43,7 +43,8 @@ type Dynamic struct {
 // Update is what has to change on a host.
 type Update struct {
 	*machine.Machine
-	Service k0s.Service // how k0s runs now; its Version is always set
+	Service k0s.Service // how k0s runs now, or would start; its Version is always set
+	Running bool        // k0s has a process
 	Install k0s.Install // how it should run
 	Upgrade string      // the new version or local binary; empty if k0s stays the same
 	Files   []machine.Copy
@@ -138,6 +139,9 @@ func (u *Update) ForRepair(flags []string) *Update {
 func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error) {
 	if u.Service, err = u.K0s.Service(ctx, u.ServiceName()); err != nil {
 		return err
+	}
+	if u.Running = len(u.Service.Args) > 0; !u.Running {
+		u.Service.Args = u.Facts.K0sArgs
 	}
 	u.Service.Version = cmp.Or(u.Service.Version, u.Facts.K0sVersion)
 	if u.Upgrade, u.WrongBinary, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {

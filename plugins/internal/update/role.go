@@ -17,7 +17,7 @@ func (a *attempt) drainForRole(needed bool, options node.Options) step.Step {
 	if a.node.Name == "" {
 		return step.Step{}
 	}
-	drain := rollout.DrainNodeIf(needed && a.RunsWorker() && a.node.Responds(), a.cp, a.node.Name, options)
+	drain := rollout.DrainNodeIf(needed && a.Running && a.RunsWorker() && a.node.Responds(), a.cp, a.node.Name, options)
 	uncordon := drain.Undo
 	drain.Undo = func(ctx context.Context) error {
 		if a.written && a.FormerNode != "" {

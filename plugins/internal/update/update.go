@@ -116,7 +116,7 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 	for _, u := range compared.Hosts() {
 		d := health.Drift{
 			Changes: texts(u.Changes), Immutable: machine.CauseOf(u.At(checkImmutable(u))),
-			Running: len(u.Service.Args) > 0, Bundles: len(bundlesOf(u)) > 0,
+			Running: u.Running, Bundles: len(bundlesOf(u)) > 0,
 			Version: u.Service.Version, Upgrade: u.Upgrade, BadVersion: machine.CauseOf(u.At(checkVersion(u))),
 			PreviousVersion: u.Service.PreviousVersion,
 		}

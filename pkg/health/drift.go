@@ -39,6 +39,8 @@ type Drift struct {
 type ClusterDrift struct {
 	Quota int64 // of etcd in the cluster file, in bytes; negative if there's no limit
 
+	UnlistedSANs []string // that the controllers keep, although the cluster file doesn't have them
+
 	NeedsSyncer  bool // the cluster file enables the syncer
 	UnusedSyncer bool // it doesn't, but a command has installed the syncer
 

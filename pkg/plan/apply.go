@@ -61,6 +61,7 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 	stage.Last = stage.Last && nothingElse
 	stage.Diffs, stage.NeedsRest = diffsOf(s), s.Etcd.HasQuorum()
 	stage.warnOfUnlistedNodes(s)
+	stage.warnOfUnlistedSANs(s)
 	if stage.Incomplete = nil; stage.Last {
 		stage.Incomplete = remainingDifferences(s, stage)
 	}

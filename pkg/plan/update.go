@@ -90,6 +90,15 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	return stage
 }
 
+// warnOfUnlistedSANs names the SANs that no update removes. One may be a previous address of the control plane.
+func (stage *Stage) warnOfUnlistedSANs(s *health.Snapshot) {
+	if sans := s.Drift.UnlistedSANs; len(sans) > 0 {
+		stage.warn(fmt.Sprintf("keeping the SANs that aren't in the cluster file, because clients may use them: %s: to "+
+			"remove them, edit %s on each controller, and run `%s`", health.List(sans), k0s.ConfigPath,
+			s.Selection.Suggest("kubectl ha restart")))
+	}
+}
+
 // chooseUpdatedWorkers returns the workers that can be updated now. One worker must not block all other hosts.
 func (stage *Stage) chooseUpdatedWorkers(s *health.Snapshot) []worker {
 	var chosen []worker

@@ -76,6 +76,10 @@ func TestEdits(t *testing.T) {
 		s.apply(0, "--dry-run", "--exit-code")
 		s.checkUpdated(guide...)
 	})
+	run("a removed SAN", func(s *site) {
+		s.sh(last, `sed -i 's/^\( *\)- '`+s.lbAddress()+`'$/&\n\1- old.example/' /etc/k0s/k0s.yaml`)
+		s.says(s.apply(0, "--dry-run"), "keeping the SANs", "old.example")
+	})
 	for _, e := range s.edits() {
 		run(e.name, func(s *site) {
 			s.write(final)

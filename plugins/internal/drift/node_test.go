@@ -2,14 +2,17 @@ package drift
 
 import (
 	"fmt"
+	"net/netip"
 	"strings"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
@@ -77,4 +80,34 @@ func compare(n *corev1.Node, previous, wanted string) []*NodeUpdate {
 	}}}
 	d.CompareNodes([]kube.Node{kube.NodeOf(n.DeepCopy())})
 	return d.Nodes
+}
+
+func TestFormerNode(t *testing.T) {
+	own, other := netip.MustParseAddr("10.10.1.2"), netip.MustParseAddr("10.10.20.2")
+	node := func(name string, controlPlane bool, address netip.Addr) []kube.Node {
+		return []kube.Node{{Name: name, ControlPlane: controlPlane, Addresses: []netip.Addr{address}}}
+	}
+	for name, c := range map[string]struct {
+		hostname, running string
+		nodes             []kube.Node
+		want              string
+	}{
+		"its kubelet runs":            {"", "--enable-worker", nil, "cp1"},
+		"with another name":           {"a", "--enable-worker --kubelet-extra-args=--hostname-override=a", nil, "a"},
+		"only the Node is left":       {"", "", node("cp1", true, own), "cp1"},
+		"the flags no longer name it": {"a", "", node("a", true, own), "a"},
+		"a worker has the same name":  {"", "", node("cp1", false, other), ""},
+		"a worker claims the address": {"", "", node("w1", true, own), ""},
+		"another controller's name":   {"cp2", "", node("cp2", true, other), ""},
+	} {
+		args := append([]string{"controller"}, strings.Fields(c.running)...)
+		m := &machine.Machine{
+			Entry: &config.HostEntry{Role: config.RoleController, Hostname: c.hostname},
+			Facts: &host.Facts{Hostname: "cp1", Addresses: []netip.Addr{own}, K0sArgs: args},
+		}
+		u := &Update{Machine: m, Controller: &controlplane.Controller{Machine: m}, Service: k0s.Service{Args: args}}
+		if got := u.formerNode(c.nodes); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
 }

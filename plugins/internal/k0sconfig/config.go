@@ -91,6 +91,21 @@ func Desired(cp *controlplane.Scope, m *controlplane.Controller) config.Object {
 	return object
 }
 
+// UnlistedSANs returns the SANs that Desired keeps, except for those that we or k0sctl add for each controller.
+func UnlistedSANs(cp *controlplane.Scope) []string {
+	known := []string{"localhost", "127.0.0.1", "::1", cp.File.LoadBalancer.Address}
+	var running []string
+	for _, m := range cp.Controllers() {
+		wanted, _ := WithAddresses(cp, cp.File.Cluster.K0s.Config, m)
+		known = append(append(known, wanted.SANs()...), m.Address.String(), m.Entry.Conn.Address())
+		running = append(running, m.Config.SANs()...)
+	}
+	slices.Sort(running)
+	return slices.DeleteFunc(slices.Compact(running), func(san string) bool {
+		return slices.ContainsFunc(known, func(other string) bool { return config.SameAddress(san, other) })
+	})
+}
+
 // WriteAddress writes the host's address to its k0s.yaml, and to the flags of its kubelet.
 func WriteAddress(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller) error {
 	m.Config, _ = WithAddresses(cp, m.Config, m)

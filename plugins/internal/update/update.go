@@ -46,7 +46,8 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 		}
 	}
 	d.CompareNodes(s.Objects.Nodes)
-	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), NeedsSyncer: cp.File.LoadBalancer.Syncer.Enabled}
+	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), UnlistedSANs: k0sconfig.UnlistedSANs(cp)}
+	s.Drift.NeedsSyncer = cp.File.LoadBalancer.Syncer.Enabled
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
 		var err error
 		s.Drift.UnusedSyncer, err = hasUnusedSyncer(ctx, cp)

@@ -48,7 +48,10 @@ func TestCheckChanges(t *testing.T) {
 		"pod network":             {func(u *drift.Update) { u.Fields = []config.Change{{Path: "spec.network.podCIDR"}} }, "podCIDR"},
 		"kubelet's directory":     {func(u *drift.Update) { u.Install.KubeletRootDir = "/data" }, "kubeletRootDir"},
 		"name of the Node":        {func(u *drift.Update) { u.Entry.Hostname = "other" }, "renamed"},
-		"role":                    {func(u *drift.Update) { u.Service.Args = []string{"--enable-worker=true"} }, "role"},
+		"path of k0s":             {func(u *drift.Update) { u.Moved = []config.Change{{Path: "k0sInstallPath"}} }, "reset: true"},
+		"role": {func(u *drift.Update) {
+			u.Controller, u.Service.Args = &controlplane.Controller{}, []string{"--enable-worker=true"}
+		}, ""},
 	} {
 		u := newWorker("w1")
 		c.change(u)

@@ -90,9 +90,9 @@ func (i Install) Changes(running []string, show func(name, value string) string)
 	return lines
 }
 
-// controlPlaneTaint is what k0s gives a controller with a kubelet, unless it has --no-taints (k0s v1.36.3,
+// ControlPlaneTaint is what k0s gives a controller with a kubelet, unless it has --no-taints (k0s v1.36.3,
 // cmd/controller).
-const controlPlaneTaint = "node-role.kubernetes.io/control-plane:NoSchedule"
+const ControlPlaneTaint = "node-role.kubernetes.io/control-plane:NoSchedule"
 
 // Registration returns the labels (KEY=VALUE) and taints (KEY[=VALUE]:EFFECT) on a command line of k0s. A kubelet only
 // uses them when it creates its Node.
@@ -106,7 +106,7 @@ func Registration(args []string) (labels, taints []string) {
 		return strings.FieldsFunc(own, func(r rune) bool { return strings.ContainsRune(`,"' `, r) })
 	}
 	if flags["enable-worker"] != "" && flags["no-taints"] == "" {
-		flags["taints"] += "," + controlPlaneTaint
+		flags["taints"] += "," + ControlPlaneTaint
 	}
 	return items(flags["labels"], kubelet["node-labels"]), items(flags["taints"], kubelet["register-with-taints"])
 }

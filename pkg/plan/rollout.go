@@ -106,6 +106,10 @@ func (p Plan) ClientEffect(s *health.Snapshot) string {
 			}
 			_, isRemoval := a.(RemovalAction)
 			stops := d.Risk() == Restarts || !isRemoval && d.Risk() > Restarts
+			switch a.(type) {
+			case UpdateNodes, DeleteNodes: // they only evict pods
+				stops = false
+			}
 			switch {
 			case !stops || !slices.ContainsFunc(on(s.Controllers).Hosts, func(h Host) bool { return h.In(d.Hosts) }):
 			case outage != "":

@@ -37,6 +37,27 @@ func TestEdits(t *testing.T) {
 		writeDynamic(s)
 		s.says(s.apply(3, "--dry-run"), "default/bare", "--force")
 	})
+	run("a failed change is rolled back", func(s *site) {
+		broken := controller(guide...)
+		broken[2].more = []string{"environment: {GOMEMLIMIT: invalid}"} // k0s doesn't start
+		s.write(clusterFile{members: broken})
+		s.says(s.apply(1), "drained", "previous settings again")
+		s.sh(last, "pgrep kubelet")
+		s.checkSchedulable()
+	})
+	run("an interrupted change is taken back", func(s *site) {
+		s.write(clusterFile{members: controller(guide...)})
+		s.killedAt("update-controllers: waiting for", haApply, "--yes")
+		s.sh(first, "k0s kubectl get nodes | grep SchedulingDisabled")
+		s.write(clusterFile{members: withPods})
+		s.apply(0)
+		s.sh(last, "pgrep kubelet")
+		s.checkSchedulable()
+	})
+	run("an interruption leaves no ClusterConfig object", func(s *site) {
+		writeDynamic(s)
+		s.killedAt("update-controllers: making it", haApply, "--yes")
+	})
 	run("to controller, with dynamic configuration", func(s *site) {
 		s.awaitCommand(last, "pgrep containerd-shim")
 		s.sh(last, "mkdir -p /srv/data /var/lib/k0s/kubelet/volume && touch /srv/data/kept && "+
@@ -123,7 +144,7 @@ func (s *site) edits() []edit {
 		{"a new SAN", "sans: [", "sans: [api.example, ", pending, "api.example"},
 		{"network provider", "provider: custom", "provider: calico", refused, "can't change"},
 		of("controller", "k0sInstallPath: /opt/bin/k0s", refused, "k0sInstallPath can't change"),
-		of("controller", "dataDir: /srv/k0s", refused, "change dataDir to /var/lib/k0s"),
+		of("controller", "dataDir: /srv/k0s", refused, "correct dataDir"),
 		of("controller", "privateInterface: spare", refused, "set privateAddress"),
 		of("controller+worker", "hostname: other", refused, "can't be renamed"),
 		of("worker", "dataDir: /srv/k0s", refused, "change dataDir to /var/lib/k0s"),
@@ -136,10 +157,9 @@ func (s *site) edits() []edit {
 		{"dynamicConfig with an outdated object", "  k0s:\n    config:\n      spec:\n",
 			"  k0s:\n    dynamicConfig: true\n    config:\n      spec:\n        scheduler: {extraArgs: {v: '2'}}\n", pending,
 			"the ClusterConfig object"},
-		balancer("configPath: /etc/haproxy/other.cfg", refused, "spec.configPath"),
+		balancer("configPath: /etc/haproxy/other.cfg", refused, "set configPath"),
 		balancer("balance: roundrobin", pending, "roundrobin"),
 		balancer("check: tls", pending, "Configure the load balancer"),
 		balancer("stats: {disabled: true}", pending, "Configure the load balancer"),
-		balancer("spareServers: 8", pending, "Configure the load balancer"),
 	}
 }

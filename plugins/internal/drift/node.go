@@ -135,7 +135,11 @@ func compareNode(host *Update, n kube.Node) *NodeUpdate {
 	for _, t := range wanted.taints {
 		if !hasTaint(slices.Concat(n.Taints, added.taints), t) && !startupTaint.MatchString(t.Key) {
 			added.taints = append(added.taints, t)
-			taints = append(taints, "+ "+host.Entry.ShowFlag("taints", t.ToString()))
+			text := t.ToString()
+			if text != k0s.ControlPlaneTaint { // that one isn't from the cluster file
+				text = host.Entry.ShowFlag("taints", text)
+			}
+			taints = append(taints, "+ "+text)
 		}
 	}
 	changes := append(changesOf("labels", labels), changesOf("taints", taints)...)

@@ -183,10 +183,7 @@ func (e *Executor) checkBalancersCanBeSetUp(ctx context.Context, stage plan.Stag
 	var checking sync.WaitGroup
 	checking.Go(func() { unlisted = preflight.UnlistedBalancers(ctx, cp, lb, e.observer.Connect) })
 	checking.Go(func() { ports = lb.CheckPorts(ctx, cp.Hosts(), false) })
-	problems := lb.CheckConfigPath(ctx)
-	if len(problems) == 0 {
-		problems = lb.Check(ctx, cp.ControllerAddresses(), e.ifComplete(cp.ReservedServers))
-	}
+	problems := lb.Check(ctx, cp.ControllerAddresses(), e.ifComplete(cp.ReservedServers))
 	if stage.Scope.Seed.ID != "" {
 		problems = slices.Concat(problems, lb.CheckNotTaken(ctx, cp.State.Identity()), lb.CheckAddress(ctx, cp.Hosts()))
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,8 +63,11 @@ func (k kubeconfigFile) check(cp *controlplane.Scope) []error {
 		return []error{err}
 	}
 	existing := present.Clusters[k.Context]
+	renamed := slices.ContainsFunc(slices.Collect(maps.Values(present.Clusters)), func(c *clientcmdapi.Cluster) bool {
+		return isAPIServer(c.Server, cp.File.LoadBalancer) && hasCA(c, cp.State.CA())
+	})
 	switch {
-	case existing == nil && len(present.Clusters) > 0 && !k.Merge:
+	case existing == nil && len(present.Clusters) > 0 && !k.Merge && !renamed:
 		return []error{fmt.Errorf("%s belongs to another cluster: choose another file with --write-kubeconfig, or use "+
 			"--merge-kubeconfig", k.Path)}
 	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.State.CA()):

@@ -44,25 +44,16 @@ func (lb *LoadBalancer) CheckOtherFiles(ctx context.Context) []error {
 			return fmt.Errorf("%s assigns %s, which isn't this cluster's address: correct the cluster file",
 				keepalived.IncludedPath, address)
 		}
-		return lb.checkConfigPath(ctx, h)
+		if setup := h.setup(); setup.Block != nil || setup.Unreadable {
+			return nil
+		}
+		loaded, err := LoadedConfig(ctx, h.Conn)
+		if err != nil || loaded == "" {
+			return err
+		}
+		return fmt.Errorf("the kubectl-ha block is in %s, not in %s, so it may belong to another cluster: correct "+
+			"the cluster file", loaded, lb.Config.ConfigPath)
 	}))
-}
-
-// CheckConfigPath returns an error for each host whose HAProxy has loaded a managed block from outside of configPath.
-func (lb *LoadBalancer) CheckConfigPath(ctx context.Context) []error {
-	return machine.Problems(lb.Each(ctx, lb.checkConfigPath))
-}
-
-func (lb *LoadBalancer) checkConfigPath(ctx context.Context, h *HAProxyMachine) error {
-	if setup := h.setup(); setup.Block != nil || setup.Unreadable || !h.installed() {
-		return nil
-	}
-	loaded, err := LoadedConfig(ctx, h.Conn)
-	if err != nil || loaded == "" {
-		return err
-	}
-	return fmt.Errorf("the kubectl-ha block is in %s, not in %s, so it may belong to another cluster: correct "+
-		"the host or spec.configPath in the cluster file", loaded, lb.Config.ConfigPath)
 }
 
 // CheckNotTaken returns an error for each host that serves another running control plane. A managed block for hosts that

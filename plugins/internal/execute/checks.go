@@ -195,7 +195,11 @@ func (e *Executor) checkBalancersWork(ctx context.Context, stage plan.Stage) []e
 	cp, lb := e.cp, e.lb
 	lb.WarnOfDown()
 	problems := lb.CheckConfigured()
-	if len(problems) == 0 && stage.Scope.Members != nil {
+	if len(problems) > 0 {
+		if causes := lb.Check(ctx, nil, nil); len(causes) > 0 { // such as a wrong configPath, which ha apply can't repair
+			problems = causes
+		}
+	} else if stage.Scope.Members != nil {
 		problems = lb.Check(ctx, cp.ControllerAddresses(), e.ifComplete(e.withReplaced(cp.MemberServers, stage)))
 	}
 	return slices.Concat(lb.Problems(), problems, lb.CheckPorts(ctx, cp.Hosts(), true))

@@ -81,7 +81,8 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 // hasUnusedSyncer reports whether a command has installed a syncer that the cluster file no longer enables. Without
 // HAProxy hosts, the file may just lack its LoadBalancer document.
 func hasUnusedSyncer(ctx context.Context, cp *controlplane.Scope) (bool, error) {
-	if lb := cp.File.LoadBalancer; lb.Syncer.Enabled || len(lb.Hosts) == 0 || cp.Seed == nil || !cp.Observed(cp.Seed).Serving() {
+	lb := cp.File.LoadBalancer
+	if lb.Syncer.Enabled || len(lb.Hosts) == 0 || cp.Seed == nil || !cp.Observed(cp.Seed).Serving() {
 		return false, nil
 	}
 	ctx, cancel := cp.WithTimeout(ctx)

@@ -27,6 +27,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
 	"github.com/kubectl-ha/kubectl-ha/plugins/harestart"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
+	"github.com/kubectl-ha/kubectl-ha/plugins/havalidate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 )
 
@@ -39,7 +40,7 @@ type group struct {
 func groups() []group {
 	type commands = []func(genericiooptions.IOStreams) *cobra.Command
 	return []group{
-		{"Manage the cluster with its file", commands{haapply.New, hakubeconfig.New}},
+		{"Manage the cluster with its file", commands{haapply.New, havalidate.New, hakubeconfig.New}},
 		{"Make a single change", commands{hainit.New, hajoin.New, haeject.New, hareset.New}},
 		{"Look at the cluster", commands{hastatus.New, etcdmembers.New}},
 		{"Maintain the hosts", commands{hareboot.New, harestart.New, hamaintenance.New}},

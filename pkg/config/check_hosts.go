@@ -52,7 +52,7 @@ func (c *Cluster) checkHosts(spec value) {
 // checkPair reports two entries with the same connection, address or hostname.
 func checkPair(r *reader, i int, h *HostEntry, j int, other *HostEntry) {
 	field := fmt.Sprintf("spec.hosts[%d]", i)
-	first := fmt.Sprintf("spec.hosts[%d] in line %d", j, other.Line)
+	first := fmt.Sprintf("spec.hosts[%d] in %s", j, r.layout.describe(other.Line))
 	switch {
 	case h.Conn.Address() != "" && h.Conn.key() == other.Conn.key():
 		r.fail(h.Line, field, "%s is the same host as %s: remove one of the two", h.Conn, first)

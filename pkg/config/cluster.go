@@ -22,11 +22,13 @@ const DefaultDataDir = "/var/lib/k0s"
 
 // Cluster is the document of kind Cluster. It describes the hosts, and how k0s runs on them.
 type Cluster struct {
-	Name  string
-	Hosts []*HostEntry
-	K0s   K0s
-	Drain Drain `json:",omitzero"`
-	Line  int   // line number in the file
+	Name        string
+	Hosts       []*HostEntry
+	K0s         K0s
+	Drain       Drain       `json:",omitzero"`
+	Concurrency Concurrency `json:",omitzero"`
+	EvictTaint  EvictTaint  `json:",omitzero"`
+	Line        int         // line number in the file
 
 	entries []*HostEntry // all entries of the list in the file, also those that aren't in Hosts
 }
@@ -201,6 +203,7 @@ func (h *HostEntry) DataDirOrDefault() string {
 type Hooks struct {
 	Before, After               []string // k0s is installed
 	BeforeUpgrade, AfterUpgrade []string // k0s is restarted with new settings
+	BeforeReset, AfterReset     []string `json:",omitempty"` // k0s is reset on a host that leaves the cluster
 }
 
 // UploadFile is something to copy to a host: files, a directory, a URL or literal data.

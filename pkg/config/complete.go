@@ -13,12 +13,8 @@ import (
 // Cluster document, and checks both documents against each other. Call it once before you use the file. The error has
 // the type Problems. Complete adds its warnings to Warnings.
 func (f *File) Complete() error {
-	problems, warnings := f.complete()
-	if err := problems.orNil(); err != nil {
-		return err
-	}
-	for _, w := range warnings.sorted() {
-		f.Warnings = append(f.Warnings, w.Error())
+	if problems := f.complete(); len(problems) > 0 {
+		return f.layout.locate(problems)
 	}
 	return nil
 }
@@ -30,7 +26,7 @@ type completion struct {
 	problems, warnings Problems
 }
 
-func (f *File) complete() (problems, warnings Problems) {
+func (f *File) complete() Problems {
 	c := completion{File: f}
 	if f.LoadBalancer == nil {
 		f.LoadBalancer = newLoadBalancer()
@@ -46,7 +42,8 @@ func (f *File) complete() (problems, warnings Problems) {
 	c.ports()
 	c.address()
 	c.machines()
-	return c.problems, c.warnings
+	f.addWarnings(c.warnings)
+	return c.problems
 }
 
 func (c *completion) fail(line int, field, format string, args ...any) {
@@ -214,8 +211,9 @@ func (c *completion) address() {
 			"spec.k0s.config.spec.api.externalAddress")
 		return
 	case external != "" && external != c.lb.Address && !c.lb.CPLB:
-		c.fail(line, "spec.address", "%s has to be the same as spec.k0s.config.spec.api.externalAddress in line %d, "+
-			"which is %s: correct or remove one of them", c.lb.Address, c.lines["k0s externalAddress"], external)
+		c.fail(line, "spec.address", "%s has to be the same as spec.k0s.config.spec.api.externalAddress in %s, "+
+			"which is %s: correct or remove one of them", c.lb.Address,
+			c.layout.describe(c.lines["k0s externalAddress"]), external)
 	}
 	if previous != "" {
 		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "%s belongs to a "+
@@ -225,12 +223,12 @@ func (c *completion) address() {
 		switch {
 		case h.Address() != c.lb.Address || c.isBalancer(h):
 		case c.lb.External() && h.IsController() && len(c.Cluster.Controllers()) > 1:
-			c.warn(line, "spec.address", "%s belongs to a single controller (spec.hosts[%d] in line %d), so the "+
+			c.warn(line, "spec.address", "%s belongs to a single controller (spec.hosts[%d] in %s), so the "+
 				"others don't help if it fails: use a load balancer, or a virtual IP address that moves between them",
-				c.lb.Address, i, h.Line)
+				c.lb.Address, i, c.layout.describe(h.Line))
 		case !c.lb.External():
-			c.fail(line, "spec.address", "%s is the address of the cluster's spec.hosts[%d] in line %d: "+
-				"use the load balancer's own address", c.lb.Address, i, h.Line)
+			c.fail(line, "spec.address", "%s is the address of the cluster's spec.hosts[%d] in %s: "+
+				"use the load balancer's own address", c.lb.Address, i, c.layout.describe(h.Line))
 		}
 	}
 	konnectivity := ipaddr.WithoutBrackets(c.Cluster.K0s.Config.text("spec", "konnectivity", "externalAddress"))
@@ -281,8 +279,8 @@ func (c *completion) machines() {
 		}
 		for j, h := range c.Cluster.Hosts {
 			if h.IsController() && sameMachine(lb.Conn, lb.Address(), h.Conn, h.Address()) {
-				c.fail(lb.Line, field, "%s is also a controller (spec.hosts[%d] in line %d), and HAProxy and k0s "+
-					"would both need the ports %d, %d and %d: use another machine", lb.Conn, j, h.Line,
+				c.fail(lb.Line, field, "%s is also a controller (spec.hosts[%d] in %s), and HAProxy and k0s "+
+					"would both need the ports %d, %d and %d: use another machine", lb.Conn, j, c.layout.describe(h.Line),
 					c.lb.Ports.KubeAPI, c.lb.Ports.Konnectivity, c.lb.Ports.ControllerJoin)
 			}
 		}

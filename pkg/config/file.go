@@ -2,10 +2,7 @@ package config
 
 import (
 	"cmp"
-	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,14 +13,16 @@ import (
 
 // File is a parsed cluster file.
 type File struct {
-	Name         string
+	Name         string // of the text that has the Cluster document
 	Cluster      *Cluster
 	LoadBalancer *LoadBalancer // nil if there's neither a document nor a flag for it
+	Manifests    []Manifest    `json:"-"`
 	Warnings     []string      // each with file and line
-	SHA256       string        `json:"-"` // of the text before variables are replaced, in hexadecimal
+	SHA256       string        `json:"-"` // of the texts before variables are replaced, in hexadecimal
 
-	lines map[string]int // line numbers of the fields that Complete checks, by "Kind field"
-	flags []flagHost
+	layout layout
+	lines  map[string]int // line numbers of the fields that Complete checks, by "Kind field"
+	flags  []flagHost
 
 	secrets *strings.Replacer // see HideSecrets; nil if the file has no variables
 
@@ -39,74 +38,60 @@ type Source struct {
 	LookupEnv func(name string) (string, bool) // like os.LookupEnv
 }
 
-// Load reads and completes the file at path. The load balancer hosts come from the command line (see SetLoadBalancer).
+// Load parses and completes a cluster file. The load balancer hosts come from the command line (see SetLoadBalancer).
 // If the file has mistakes, the error has the type Problems and contains all of them.
-func Load(path string, balancers ...string) (*File, error) {
-	data, err := readFile(path)
+func Load(texts []Text, balancers ...string) (*File, error) {
+	parts, err := partsFor(texts)
 	if err != nil {
 		return nil, err
 	}
-	return LoadText(path, data, balancers...)
-}
-
-// LoadHosts reads the file at path without completing it. It's for callers that only need the cluster's hosts, so the
-// file doesn't need a load balancer.
-func LoadHosts(path string) (*File, error) {
-	data, err := readFile(path)
-	if err != nil {
+	f, problems := parse(parts, false)
+	if f != nil {
+		problems, err = f.completeAfter(problems, balancers)
+	}
+	switch {
+	case err != nil:
 		return nil, err
-	}
-	return Parse(path, data)
-}
-
-func readFile(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	if info, statErr := os.Stat(path); statErr == nil && info.IsDir() {
-		err = fmt.Errorf("%s is a directory: use the path of a file", path)
-	} else if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: check the path", err)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("reading cluster file: %w", err)
-	}
-	return data, nil
-}
-
-// LoadText is like Load, but for content that's already in memory.
-func LoadText(path string, data []byte, balancers ...string) (*File, error) {
-	s, err := sourceOf(path)
-	if err != nil {
-		return nil, err
-	}
-	f, problems := s.parse(data)
-	if f == nil {
+	case len(problems) > 0:
 		return nil, problems
 	}
+	return f, nil
+}
+
+// LoadHosts parses a cluster file without completing it. It's for callers that only need the cluster's hosts, so the
+// file doesn't need a load balancer.
+func LoadHosts(texts []Text) (*File, error) {
+	parts, err := partsFor(texts)
+	if err != nil {
+		return nil, err
+	}
+	return parseHosts(parts)
+}
+
+// LoadText is like Load, for a single text.
+func LoadText(path string, data []byte, balancers ...string) (*File, error) {
+	return Load([]Text{{path, data}}, balancers...)
+}
+
+// completeAfter completes as much of the file as the parser's problems allow, and returns all problems.
+func (f *File) completeAfter(problems Problems, balancers []string) (Problems, error) {
 	for _, spec := range balancers {
 		if err := f.SetLoadBalancer(spec); err != nil {
 			return nil, err
 		}
 	}
-	if len(problems) == 0 {
-		return f, f.Complete()
-	}
 	known := f.LoadBalancer == nil && !f.rejected || f.LoadBalancer != nil && (len(f.LoadBalancer.Hosts) > 0 || f.noHosts)
-	if f.Cluster != nil && (known || len(balancers) > 0) {
-		more, _ := f.complete()
-		problems = append(problems, more...)
+	if f.Cluster != nil && (len(problems) == 0 || known || len(balancers) > 0) {
+		problems = append(problems, f.complete()...)
 	}
-	return nil, problems.sorted()
+	return f.layout.locate(problems), nil
 }
 
 // Parse parses a cluster file's content. Messages refer to the file by name, and relative paths start from its
 // directory. Parse expands "~" and environment variables. It does all checks that don't depend on flags, and Complete
 // does the others. The error has the type Problems.
 func Parse(name string, data []byte) (*File, error) {
-	s, err := sourceOf(name)
-	if err != nil {
-		return nil, err
-	}
-	return s.Parse(data)
+	return LoadHosts([]Text{{name, data}})
 }
 
 // sourceOf returns the Source for a file on this machine.
@@ -123,49 +108,73 @@ func sourceOf(name string) (Source, error) {
 }
 
 // Parse is like the function Parse, but uses this Source.
-func (s Source) Parse(data []byte) (*File, error) {
-	f, problems := s.parse(data)
-	if len(problems) == 0 {
+func (s Source) Parse(data []byte) (*File, error) { return parseHosts([]part{{s, data}}) }
+
+func parseHosts(parts []part) (*File, error) {
+	f, problems := parse(parts, false)
+	switch {
+	case len(problems) == 0:
 		return f, nil
+	case f == nil:
+		return nil, problems
+	case f.Cluster != nil && f.LoadBalancer != nil && len(f.LoadBalancer.Hosts) > 0:
+		// The caller won't get to Complete. So report its problems now, unless they depend on flags.
+		problems = append(problems, f.complete()...)
 	}
-	// The caller won't get to Complete. So report its problems now, unless they depend on flags.
-	if f != nil && f.Cluster != nil && f.LoadBalancer != nil && len(f.LoadBalancer.Hosts) > 0 {
-		more, _ := f.complete()
-		problems = append(problems, more...)
-	}
-	return nil, problems.sorted()
+	return nil, f.layout.locate(problems)
 }
 
-// parse returns the problems and as much of the file as it could parse. If the file isn't valid YAML, it returns no
-// File.
-func (s Source) parse(data []byte) (*File, Problems) {
+// parse returns the problems and as much of the file as it could parse. The caller has to locate the problems, unless a
+// text isn't valid YAML. Then there's no File. For standIns, see Validate.
+func parse(parts []part, standIns bool) (*File, Problems) {
 	p := parser{
-		reader: reader{name: s.Name, lookupEnv: s.LookupEnv, paths: paths{dir: s.Dir, home: s.Home}},
-		file:   &File{Name: s.Name, SHA256: fmt.Sprintf("%x", sha256.Sum256(data)), lines: map[string]int{}},
+		reader: reader{name: parts[0].Name, standIns: standIns, written: map[*yaml.Node]string{}},
+		file:   &File{Name: parts[0].Name, SHA256: digest(parts), lines: map[string]int{}},
 	}
-	if p.lookupEnv == nil {
+	var docs []*yaml.Node
+	valid, before := true, 0
+	for _, part := range parts {
+		p.layout = append(p.layout, section{part.Name, paths{dir: part.Dir, home: part.Home}, before})
+		more, ok := p.split(part, before)
+		docs, valid, before = append(docs, more...), valid && ok, before+len(splitLines(part.data))
+	}
+	p.file.layout, p.file.secrets = p.layout, p.findSecrets(docs)
+	if !valid {
+		p.explainUnset()
+		return nil, p.layout.locate(p.withoutSecrets(p.problems))
+	}
+	p.documents(docs)
+	p.explainUnset()
+	p.file.addWarnings(p.withoutSecrets(p.warnings))
+	return p.file, p.withoutSecrets(p.problems)
+}
+
+// split replaces the variables in a text, and returns its documents. before is the number of lines in earlier texts.
+func (p *parser) split(part part, before int) (docs []*yaml.Node, valid bool) {
+	if p.lookupEnv = part.LookupEnv; p.lookupEnv == nil {
 		p.lookupEnv = func(string) (string, bool) { return "", false }
 	}
-	text, lines := p.substitute(data)
-	docs, invalid := documents(s.Name, text)
-	p.file.secrets = p.findSecrets(data, docs)
-	if invalid != nil {
-		for _, problem := range invalid {
-			problem.Line = lines[problem.Line-1]
-			p.problems = append(p.problems, problem)
-		}
-		p.explainUnset()
-		return nil, p.withoutSecrets(p.problems)
+	text, lines := p.substitute(part.data, before, p.standIns)
+	docs, invalid := documents(p.name, text)
+	if invalid != nil && p.standIns { // a variable may stand for whole lines
+		text, lines = p.substitute(part.data, before, false)
+		docs, invalid = documents(p.name, text)
+	}
+	for _, problem := range invalid {
+		problem.Line = lines[problem.Line-1]
+		p.problems = append(p.problems, problem)
 	}
 	for _, doc := range docs {
 		relocate(doc, lines)
 	}
-	p.documents(docs)
-	p.explainUnset()
-	for _, w := range p.withoutSecrets(p.warnings).sorted() {
-		p.file.Warnings = append(p.file.Warnings, w.Error())
+	p.compareWith(part.data, docs)
+	return docs, invalid == nil
+}
+
+func (f *File) addWarnings(warnings Problems) {
+	for _, w := range f.layout.locate(warnings) {
+		f.Warnings = append(f.Warnings, w.Error())
 	}
-	return p.file, p.withoutSecrets(p.problems)
 }
 
 // withoutSecrets hides the values of variables in problems.
@@ -192,7 +201,7 @@ type parser struct {
 
 // documents parses all documents of the file.
 func (p *parser) documents(docs []*yaml.Node) {
-	var clusters, balancers, k0sConfigs, pins []value
+	var clusters, balancers, k0sConfigs, pins, manifests []value
 	for _, doc := range docs {
 		v := p.value("", doc.Line, doc)
 		if doc.Kind != yaml.MappingNode {
@@ -208,12 +217,15 @@ func (p *parser) documents(docs []*yaml.Node) {
 			pins = append(pins, v)
 		case kindClusterConfig:
 			k0sConfigs = append(k0sConfigs, v)
+		case otherKind:
+			manifests = append(manifests, v)
 		}
 	}
 	p.file.rejected = len(p.problems) > 0
 	switch {
 	case len(clusters) > 0:
 		p.onlyOne(clusters, "use a separate file for each cluster")
+		p.file.Name = p.layout.at(clusters[0].line).name
 		p.cluster(clusters[0], k0sConfigs)
 	case len(docs) == 0:
 		p.fail(1, "", "the file is empty: add a Cluster document (apiVersion: %s)", APIVersionK0sctl)
@@ -231,21 +243,22 @@ func (p *parser) documents(docs []*yaml.Node) {
 		p.checksums(pins[0])
 	}
 	p.reportUnknown(ofK0sctl)
+	p.manifests(manifests)
 }
 
 func (p *parser) onlyOne(docs []value, remedy string) {
 	for _, doc := range docs[1:] {
-		doc.fail("there's already a document of this kind in line %d: %s", docs[0].line, remedy)
+		doc.fail("there's already a document of this kind in %s: %s", p.layout.describe(docs[0].line), remedy)
 	}
 }
 
 const (
+	otherKind               = "other" // a Manifest
 	kindClusterConfig       = "ClusterConfig"
 	apiVersionClusterConfig = "k0s.k0sproject.io/v1beta1"
 )
 
-// kindOf returns a document's kind. If we don't support the document, it returns "", and reports a problem or a
-// warning.
+// kindOf returns a document's kind. If the document is invalid, it reports that, and returns "".
 func (p *parser) kindOf(doc value) string {
 	apiVersion, kind := doc.find("apiVersion"), doc.find("kind")
 	version, ok := apiVersion.required("write apiVersion: " + APIVersionK0sctl)
@@ -285,8 +298,7 @@ func (p *parser) kindOf(doc value) string {
 		kind.fail("%q isn't valid for apiVersion %s: use %s", name, version, strings.Join(valid, " or "))
 		return ""
 	}
-	doc.warn("ignoring a document of kind %s (apiVersion: %s), which k0sctl would apply as a manifest", name, version)
-	return ""
+	return otherKind
 }
 
 // SetLoadBalancer adds a load balancer host from the command line, in the format [USER@]HOST[:PORT]. An IPv6 address

@@ -17,3 +17,17 @@ func keepOwner(file *os.File, like fs.FileInfo) error {
 	}
 	return file.Chown(int(owner.Uid), int(owner.Gid))
 }
+
+// IsOwn reports whether only the user and root decide what's in a file. If it's a link, that applies to the link, too.
+// Group members count as the user, because many systems give each user a group that can write new files.
+func IsOwn(path string) bool {
+	isTrusted := func(info fs.FileInfo, err error) bool {
+		if err != nil {
+			return false
+		}
+		owner, known := info.Sys().(*syscall.Stat_t)
+		return known && (owner.Uid == 0 || int(owner.Uid) == os.Geteuid()) &&
+			(info.Mode().Type() == fs.ModeSymlink || info.Mode().Perm()&0o002 == 0)
+	}
+	return isTrusted(os.Lstat(path)) && isTrusted(os.Stat(path))
+}

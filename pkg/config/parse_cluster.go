@@ -100,7 +100,7 @@ func merged(a, b value) value {
 	}
 	if !equal(a.plain(), b.plain()) {
 		b.path = a.path
-		b.warn("ignored, because it has a different value in line %d: remove one of the two", a.line)
+		b.warn("ignored, because it has a different value in %s: remove one of the two", a.r.layout.describe(a.line))
 	}
 	return a
 }

@@ -28,7 +28,8 @@ func (c *Connection) checkSingle(f fields) {
 	case len(given) == 0 && !f.lost:
 		f.fail("no connection: add ssh, openSSH or localhost")
 	case len(given) > 1:
-		given[1].fail("there's already a connection in line %d: remove one of the two", given[0].line)
+		given[1].fail("there's already a connection in %s: remove one of the two",
+			given[0].r.layout.describe(given[0].line))
 	}
 }
 

@@ -55,41 +55,54 @@ func (h *HostEntry) leaveWindows(v value) {
 	}
 }
 
-// read reads the hooks that k0sctl runs when it sets up or upgrades a host, in the same order.
+// read reads the hooks in the order in which k0sctl runs them.
 func (h *Hooks) read(v value) {
 	v.expect(form{kind: formMap})
-	before := []string{"connect.after", "apply.before", "install.before"}
-	after := []string{"install.after", "apply.after"}
-	used := slices.Concat(before, after, []string{"upgrade.before", "upgrade.after"})
 	commands := map[string][]string{}
 	for _, action := range v.entries() {
 		for _, stage := range action.entries() {
 			name := action.name + "." + stage.name
-			if !slices.Contains(used, name) {
-				stage.warn("ignored: only %s are used", strings.Join(used, ", "))
-			}
 			commands[name] = stage.texts()
+			if difference := hookDifference(name); difference != "" && len(commands[name]) > 0 {
+				stage.warnOnce(difference)
+			}
 		}
 	}
-	h.BeforeUpgrade, h.AfterUpgrade = commands["upgrade.before"], commands["upgrade.after"]
-	for _, name := range before {
-		h.Before = append(h.Before, commands[name]...)
+	before, after := slices.Concat(commands["connect.after"], commands["apply.before"]), commands["apply.after"]
+	h.Before, h.After = slices.Concat(before, commands["install.before"]), slices.Concat(commands["install.after"], after)
+	h.BeforeUpgrade = slices.Concat(before, commands["upgrade.before"])
+	h.AfterUpgrade = slices.Concat(commands["upgrade.after"], after)
+	h.BeforeReset, h.AfterReset = commands["reset.before"], commands["reset.after"]
+}
+
+// hookDifference says how we treat a hook differently from k0sctl. It returns "" if we don't.
+func hookDifference(name string) string {
+	switch action, _, _ := strings.Cut(name, "."); name {
+	case "install.before", "install.after":
+		return ""
+	case "connect.after", "apply.before", "apply.after":
+		return action + " hooks only run on hosts that are set up or changed, but k0sctl runs them every time"
+	case "upgrade.before", "upgrade.after":
+		return "upgrade hooks also run if only a host's settings change, but k0sctl only runs them for an upgrade"
+	case "reset.before", "reset.after":
+		return "unlike with k0sctl, reset hooks run after k0s has stopped, and not if you delete the whole cluster"
+	case "backup.before", "backup.after":
+		return "ignored: unlike with k0sctl, backups run no hooks"
 	}
-	for _, name := range after {
-		h.After = append(h.After, commands[name]...)
-	}
+	return "ignored: there's no hook " + name + ": use before or after of apply, install, upgrade or reset"
 }
 
 func (h *Hooks) write() any {
 	return func(m mapping) {
-		nestedField(m, "apply", func(m mapping) {
-			m.field("before", nil, func() any { return h.Before })
-			m.field("after", nil, func() any { return h.After })
-		})
-		nestedField(m, "upgrade", func(m mapping) {
-			m.field("before", nil, func() any { return h.BeforeUpgrade })
-			m.field("after", nil, func() any { return h.AfterUpgrade })
-		})
+		action := func(name string, before, after []string) {
+			nestedField(m, name, func(m mapping) {
+				m.field("before", nil, func() any { return before })
+				m.field("after", nil, func() any { return after })
+			})
+		}
+		action("install", h.Before, h.After)
+		action("upgrade", h.BeforeUpgrade, h.AfterUpgrade)
+		action("reset", h.BeforeReset, h.AfterReset)
 	}
 }
 

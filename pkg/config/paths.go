@@ -9,7 +9,7 @@ import (
 
 // paths resolves paths on the user's machine.
 type paths struct {
-	dir  string // the cluster file's directory
+	dir  string // of the file that has the path
 	home string // the home directory, or "" if it's unknown
 }
 
@@ -32,7 +32,7 @@ func (p paths) resolve(s string) (string, error) {
 // local parses a path on the user's machine.
 func (v value) local() string {
 	s := v.str()
-	resolved, err := v.r.paths.resolve(s)
+	resolved, err := v.r.layout.at(v.line).paths.resolve(s)
 	if err != nil {
 		v.fail("%v", err)
 		return s

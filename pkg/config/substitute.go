@@ -11,23 +11,34 @@ import (
 // substitute replaces environment variables in the whole text, like k0sctl: $NAME, ${NAME}, ${NAME:-default},
 // ${NAME-default}, ${NAME:+other}, and $$ for a dollar sign. Variables that aren't set are empty. A dollar sign before
 // anything else stays, such as in $(command), or in $1, which no environment has. substitute returns the new text, and
-// the original line of each of its lines.
-func (r *reader) substitute(data []byte) (text []byte, lines []int) {
-	r.variables = map[string]string{}
+// the original line of each of its lines. For before, see layout. For standIns, see Validate.
+func (r *reader) substitute(data []byte, before int, standIns bool) (text []byte, lines []int) {
+	if r.variables == nil {
+		r.variables = map[string]string{}
+	}
+	effect := "so it's empty: set it"
+	if r.standIns {
+		effect = "so its value isn't checked: set it for the other commands"
+	}
 	original := splitLines(data)
 	for i, line := range original {
+		number := before + i + 1
 		replaced, err := replaceVariables(string(line), func(expression string) string {
-			return r.evaluate(expression, func(name string) {
+			return r.evaluate(expression, func(name string) string {
 				if !comment(line) {
-					r.unset = append(r.unset, Problem{r.name, i + 1, "", fmt.Sprintf(
-						"the environment variable %s isn't set, so it's empty: set it, or write $$ for a dollar sign", name)})
+					r.unset = append(r.unset, Problem{r.name, number, "", fmt.Sprintf(
+						"the environment variable %s isn't set, %s, or write $$ for a dollar sign", name, effect)})
 				}
+				if standIns {
+					return standInFor(name)
+				}
+				return ""
 			})
 		})
 		if err != nil {
 			replaced = string(line)
 			if !comment(line) {
-				r.fail(i+1, "", "%v", err)
+				r.fail(number, "", "%v", err)
 			}
 		}
 		text = append(text, replaced...)
@@ -35,7 +46,7 @@ func (r *reader) substitute(data []byte) (text []byte, lines []int) {
 		if i < len(original)-1 {
 			count-- // the text after the line break is the next line
 		}
-		lines = append(lines, slices.Repeat([]int{i + 1}, count)...)
+		lines = append(lines, slices.Repeat([]int{number}, count)...)
 	}
 	return text, lines
 }
@@ -44,7 +55,7 @@ func (r *reader) substitute(data []byte) (text []byte, lines []int) {
 func (r *reader) explainUnset() {
 	problems := r.problems
 	for _, u := range r.unset {
-		if slices.ContainsFunc(problems, func(p Problem) bool { return p.Line == u.Line }) {
+		if !r.standIns && slices.ContainsFunc(problems, func(p Problem) bool { return p.Line == u.Line }) {
 			r.problems = append(r.problems, u)
 		} else {
 			r.warnings = append(r.warnings, u)
@@ -52,8 +63,8 @@ func (r *reader) explainUnset() {
 	}
 }
 
-// evaluate returns the value of $$, $NAME or ${...}. It calls unset for each variable that's needed but not set.
-func (r *reader) evaluate(expression string, unset func(name string)) string {
+// evaluate returns the value of $$, $NAME or ${...}. unset returns that of a variable that's needed but not set.
+func (r *reader) evaluate(expression string, unset func(name string) string) string {
 	if expression == "$$" {
 		return "$"
 	}
@@ -86,7 +97,7 @@ func (r *reader) evaluate(expression string, unset func(name string)) string {
 		}
 	default: // k0sctl ignores other operators
 		if !set {
-			unset(name)
+			return unset(name)
 		}
 		return value
 	}

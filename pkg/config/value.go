@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,7 +14,8 @@ import (
 type reader struct {
 	name      string
 	lookupEnv func(string) (string, bool)
-	paths     paths
+	layout    layout
+	standIns  bool // see Validate
 	problems  Problems
 	warnings  Problems
 	unset     Problems // the variables that aren't set
@@ -88,9 +90,20 @@ func (r *reader) value(path string, line int, node *yaml.Node) value {
 
 func (v value) present() bool { return v.node != nil }
 
-func (v value) fail(format string, args ...any) { v.r.fail(v.line, v.path, format, args...) }
+func (v value) fail(format string, args ...any) {
+	if !v.r.standIns || !v.present() || !hasStandIn(v.node.Value) {
+		v.r.fail(v.line, v.path, format, args...)
+	}
+}
 
 func (v value) warn(format string, args ...any) { v.r.warn(v.line, v.path, format, args...) }
+
+// warnOnce is like warn, unless another place already has the same warning.
+func (v value) warnOnce(message string) {
+	if !slices.ContainsFunc(v.r.warnings, func(w Problem) bool { return w.Message == message }) {
+		v.warn("%s", message)
+	}
+}
 
 func (v value) child(name string) string { return childPath(v.path, name) }
 
@@ -140,7 +153,7 @@ func (v value) entries() []entry {
 		}
 		name := key.node.Value
 		if first, ok := lines[name]; ok {
-			v.r.fail(key.line, v.child(name), "already set in line %d: remove one of the two", first)
+			v.r.fail(key.line, v.child(name), "already set in %s: remove one of the two", v.r.layout.describe(first))
 			continue
 		}
 		lines[name] = key.line

@@ -35,15 +35,19 @@ func (f *File) HideSecrets(text string) string {
 // Written returns a value of the host's entry, such as a hook, as it was before its variables were replaced.
 func (h *HostEntry) Written(text string) string { return cmp.Or(h.written[text], text) }
 
-// findSecrets compares the documents with the original text, to find the values that come from variables. The result
-// hides them. It's nil if there are none.
-func (r *reader) findSecrets(original []byte, docs []*yaml.Node) *strings.Replacer {
+// compareWith compares documents with their original text, to find the values that come from variables.
+func (r *reader) compareWith(original []byte, docs []*yaml.Node) {
+	if len(r.variables) > 0 {
+		written, _ := documents(r.name, hideVariables(original)) // it may only be valid YAML with its variables replaced
+		r.pair(&yaml.Node{Content: docs}, &yaml.Node{Content: written})
+	}
+}
+
+// findSecrets returns a replacer that hides the values that come from variables. It's nil if there are none.
+func (r *reader) findSecrets(docs []*yaml.Node) *strings.Replacer {
 	if len(r.variables) == 0 {
 		return nil
 	}
-	r.written = map[*yaml.Node]string{}
-	written, _ := documents(r.name, hideVariables(original)) // it may only be valid YAML with its variables replaced
-	r.pair(&yaml.Node{Content: docs}, &yaml.Node{Content: written})
 	var public strings.Builder
 	eachScalar(&yaml.Node{Content: docs}, "", func(path string, n *yaml.Node) {
 		if publicFields.MatchString(path) {

@@ -290,6 +290,7 @@ func (list Findings) Errors() []error {
 // Selection is how the user has selected the cluster. The commands of a fix select it in the same way.
 type Selection struct {
 	File      string   `json:",omitempty"` // the cluster file; empty if the hosts come from the kubeconfig's cluster
+	Paths     []string `json:",omitempty"` // values of -f, unless that's only File
 	Flags     []string `json:",omitempty"` // for the kubeconfig and for SSH, with their values
 	Balancers []string `json:",omitempty"` // values of --lb
 }
@@ -297,7 +298,10 @@ type Selection struct {
 // Command returns the command line for one of our commands, such as "eject".
 func (s Selection) Command(name string, args ...string) []string {
 	command := append([]string{"kubectl", "ha", name}, args...)
-	if s.File != "" || needsFile(name, args) {
+	for _, path := range s.Paths {
+		command = append(command, "-f", path)
+	}
+	if len(s.Paths) == 0 && (s.File != "" || needsFile(name, args)) {
 		command = append(command, "-f", cmp.Or(s.File, "FILE"))
 	}
 	for flag := range slices.Chunk(s.Flags, 2) {

@@ -20,6 +20,7 @@ type Snapshot struct {
 	Selection Selection
 	Address   Address `json:",omitzero"`
 	Route     Route   `json:",omitzero"`
+	Options   Options `json:",omitzero"`
 
 	Controllers []Controller
 	Workers     []Worker `json:",omitempty"`
@@ -29,6 +30,15 @@ type Snapshot struct {
 	Settings    *Settings    `json:",omitempty"`
 	Admins      []kube.Admin `json:",omitempty"` // in the user's kubeconfigs
 	Drift       ClusterDrift `json:",omitzero"`
+}
+
+// Options are what plans need to know about the cluster file, apart from its hosts and its address.
+type Options struct {
+	WorkerPercent     int    `json:",omitempty"` // of the workers may be interrupted at the same time; 0 for the default
+	MaxWorkers        int    `json:",omitempty"` // limits their number, unless it's 0
+	Taint             string `json:",omitempty"` // for Nodes that are drained, as KEY=VALUE:EFFECT
+	TaintsControllers bool   `json:",omitempty"` // otherwise, only workers get it
+	HasManifests      bool   `json:",omitempty"`
 }
 
 // Cause says why a part doesn't work, or why its state is unknown. A nil *Cause means that the part works.

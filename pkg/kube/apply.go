@@ -69,11 +69,16 @@ func (c *Cluster) changes(ctx context.Context, object *unstructured.Unstructured
 	if err != nil {
 		return false, err
 	}
+	return !sameContent(before, after), nil
+}
+
+// sameContent compares two versions of an object. It removes the fields that don't count from both.
+func sameContent(before, after *unstructured.Unstructured) bool {
 	for _, o := range []*unstructured.Unstructured{before, after} {
 		o.SetManagedFields(nil)
 		o.SetResourceVersion("")
 	}
-	return !equality.Semantic.DeepEqual(before.Object, after.Object), nil
+	return equality.Semantic.DeepEqual(before.Object, after.Object)
 }
 
 func (c *Cluster) apply(

@@ -15,13 +15,13 @@ const clusterFileExtension = "kubectl-ha.io/cluster-file"
 // ClusterFile says which cluster file describes the cluster of a kubeconfig's context. A cluster file can run programs
 // on this machine, so a ClusterFile must never come from a host's kubeconfig. Named drops all extensions.
 type ClusterFile struct {
-	Path          string   `json:"path"`                    // absolute; empty if the context has no record
+	Paths         []string `json:"paths"`                   // values of -f, but absolute; empty if the context has no record
 	LoadBalancers []string `json:"loadBalancers,omitempty"` // values of --lb, which complete the file
 }
 
 // Equal reports whether both records select the same file and load balancers.
 func (f ClusterFile) Equal(other ClusterFile) bool {
-	return f.Path == other.Path && slices.Equal(f.LoadBalancers, other.LoadBalancers)
+	return slices.Equal(f.Paths, other.Paths) && slices.Equal(f.LoadBalancers, other.LoadBalancers)
 }
 
 // RecordedFile returns the record in a context, which may be nil. If there's no valid record, the result is empty.
@@ -30,16 +30,17 @@ func RecordedFile(context *clientcmdapi.Context) ClusterFile {
 		return ClusterFile{}
 	}
 	var f ClusterFile
+	isRelative := func(path string) bool { return !filepath.IsAbs(path) }
 	extension, found := context.Extensions[clusterFileExtension].(*runtime.Unknown)
-	if !found || json.Unmarshal(extension.Raw, &f) != nil || !filepath.IsAbs(f.Path) {
+	if !found || json.Unmarshal(extension.Raw, &f) != nil || slices.ContainsFunc(f.Paths, isRelative) {
 		return ClusterFile{}
 	}
 	return f
 }
 
-// RecordIn replaces the record in a context. If the path is empty, RecordIn removes the record.
+// RecordIn replaces the record in a context. Without paths, RecordIn removes the record.
 func (f ClusterFile) RecordIn(context *clientcmdapi.Context) error {
-	if f.Path == "" {
+	if len(f.Paths) == 0 {
 		delete(context.Extensions, clusterFileExtension)
 		return nil
 	}

@@ -29,6 +29,13 @@ type Options struct {
 	PodSelector        string
 	SkipWait           int           // if above 0, don't wait for pods that were deleted more than this many seconds ago
 	Timeout            time.Duration // if above 0, it replaces the argument of Drain
+	Taint              string        // as KEY=VALUE:EFFECT; the Node has it from Drain until Uncordon
+}
+
+// WithTaint returns the options with another taint.
+func (o Options) WithTaint(taint string) Options {
+	o.Taint = taint
+	return o
 }
 
 // Drainer drains one Node.
@@ -127,8 +134,12 @@ func (d *Drainer) Cordon(ctx context.Context) error {
 		`{"metadata":{"annotations":{"`+cordonAnnotation+`":"true"}},"spec":{"unschedulable":true}}`)
 }
 
-// Uncordon undoes Cordon, also that of an earlier run. A Node that the user has cordoned stays unschedulable.
+// Uncordon undoes Cordon and the taint of Drain, also those of an earlier run. A Node that the user has cordoned stays
+// unschedulable.
 func (d *Drainer) Uncordon(ctx context.Context) error {
+	if err := d.update(ctx, "removing the taint from", removeTaint); err != nil {
+		return err
+	}
 	return d.patchIf(ctx, "uncordoning", func(n *corev1.Node) bool { return n.Annotations[cordonAnnotation] != "" },
 		`{"metadata":{"annotations":{"`+cordonAnnotation+`":null}},"spec":{"unschedulable":null}}`)
 }
@@ -150,6 +161,9 @@ func (d *Drainer) Drain(ctx context.Context, timeout time.Duration) error {
 	helper := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout))
 	list, errs := helper.GetPodsForDeletion(d.Name)
 	err := errors.Join(errs...)
+	if err == nil && d.Options.Taint != "" { // only now, because it would also evict the pods that prevent the drain
+		err = d.update(ctx, "tainting", d.addTaint)
+	}
 	if err == nil {
 		err = helper.DeleteOrEvictPods(list.Pods())
 	}

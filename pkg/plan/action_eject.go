@@ -123,11 +123,15 @@ func (TransferLeadership) Describe() Description {
 }
 
 // DrainTarget cordons and drains the Node. k0s still has to run on the host.
-type DrainTarget struct{ Removal }
+type DrainTarget struct {
+	Removal
+	Taint Taint
+}
 
 // Describe implements Action.
 func (a DrainTarget) Describe() Description {
-	return a.onHost("drain-node", "Drain the Node", Consequence{EvictsPods, "Node %s will be drained.", a.node(true)})
+	drained := Consequence{EvictsPods, "Node %s will be drained.", a.node(true)}
+	return a.onHost("drain-node", "Drain the Node", append([]Consequence{drained}, a.Taint.evictions(a.node(true)...)...)...)
 }
 
 func (a DrainTarget) effect(p prediction) {

@@ -21,9 +21,9 @@ type TakeOut struct {
 // Describe implements Action.
 func (a TakeOut) Describe() Description {
 	o := On{[]Host{a.Server.Host}}
-	return o.describe("take-out", "Take the host out of service", Consequence{
+	return o.describe("take-out", "Take the host out of service", append([]Consequence{{
 		Servers{a.Server}.risk(), withOutage("%s will be out of service until you put it back.", a.Outage), o.Hosts,
-	})
+	}}, Servers{a.Server}.evictions()...)...)
 }
 
 func (a TakeOut) effect(p prediction) {
@@ -94,7 +94,7 @@ func (a RebootHosts) Describe() Description {
 	}
 	text := fmt.Sprintf("%%s will hand over clients and pods, %d at a time, and then %s.", a.BatchSize, work)
 	return a.describe("reboot-"+strings.ReplaceAll(noun, " ", "-"), "Reboot the "+noun,
-		Consequence{a.Due.risk(), withOutage(text, a.Outage), a.Due.Hosts()})
+		append([]Consequence{{a.Due.risk(), withOutage(text, a.Outage), a.Due.Hosts()}}, a.Due.evictions()...)...)
 }
 
 func (a RebootHosts) effect(p prediction) {

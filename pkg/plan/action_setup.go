@@ -301,6 +301,7 @@ const (
 	Syncer
 	SyncerLabels
 	FileEntries
+	Manifests // the cluster file's documents of other kinds
 )
 
 // Describe implements Action.
@@ -322,6 +323,7 @@ func (part Configure) Describe() Description {
 		Syncer:                 {"install-syncer", "Install the syncer"},
 		SyncerLabels:           {"label-nodes", "Label the Nodes for the syncer"},
 		FileEntries:            {"add-to-file", "Add them to the cluster file"},
+		Manifests:              {"apply-manifests", "Apply the manifests"},
 	}[part]
 	return Description{ID: texts[0], Title: texts[1]}
 }

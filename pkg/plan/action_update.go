@@ -2,6 +2,7 @@ package plan
 
 import (
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -216,15 +217,19 @@ func (RenewKubeconfigs) effect(p prediction) {
 type UpdateWorkers struct {
 	On
 	Drain     []Host // if their Nodes are ready by then
+	Taint     Taint
 	BatchSize int
+	Percent   int  // from which BatchSize results
 	NewConfig bool // see ChangesWorkerConfig
 }
 
 // Describe implements Action.
 func (a UpdateWorkers) Describe() Description {
-	return a.describe("update-workers", "Update the workers",
-		Consequence{Restarts, "k0s will restart on %s, in batches of up to 10%%. A restart doesn't stop pods.", a.Hosts},
-		Consequence{EvictsPods, "For the new version, the command drains %s first.", a.Drain})
+	batches := "in batches of up to " + strconv.Itoa(a.Percent) + "%%"
+	return a.describe("update-workers", "Update the workers", append([]Consequence{
+		{Restarts, "k0s will restart on %s, " + batches + ". A restart doesn't stop pods.", a.Hosts},
+		{EvictsPods, "For the new version, the command drains %s first.", a.Drain},
+	}, a.Taint.evictions(a.Drain...)...)...)
 }
 
 func (a UpdateWorkers) effect(p prediction) {

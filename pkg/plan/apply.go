@@ -53,7 +53,7 @@ func (g Apply) next(s *health.Snapshot) Stage {
 			return g.complete(s, stage, false)
 		}
 	}
-	return g.complete(s, setUpAll(s), true)
+	return g.complete(s, withManifests(s, setUpAll(s)), true)
 }
 
 // complete makes a stage a part of this goal. If nothing else is needed, the stage ends the plan.

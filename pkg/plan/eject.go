@@ -267,7 +267,7 @@ func (stage *Stage) drain(s *health.Snapshot, r Removal, whyNot string) {
 		stage.warn("Node " + node.Name + " won't be drained: " + whyNot)
 	default:
 		stage.require(NodeCanBeDrained)
-		stage.add(DrainTarget{r})
+		stage.add(DrainTarget{r, taintFor(s, !r.Worker)})
 	}
 }
 

@@ -16,7 +16,7 @@ type Init struct{}
 func (Init) next(s *health.Snapshot) Stage {
 	stage := refuse(obstacles(s, "init")...)
 	if len(stage.Problems) == 0 {
-		stage = setUp(s, nil)
+		stage = withManifests(s, setUp(s, nil))
 		stage.require(KubeconfigIsOurs)
 		stage.requireIf(len(stage.Problems) == 0, SettingsMatch)
 	}
@@ -138,6 +138,16 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		afterHooks(controllers, workers),
 		DeleteCheckpoints{on(filter(controllers, hasCheckpoint))},
 	)
+	return stage
+}
+
+// withManifests adds the cluster file's manifests to a stage of setUp that ends a plan. In an earlier stage, the API may
+// still be too old for them. They come before the syncer, because they may have the network plugin. A restore doesn't
+// apply them: it has to bring back the backup's objects, and must not fail because of a manifest.
+func withManifests(s *health.Snapshot, stage Stage) Stage {
+	if i := slices.Index(stage.Actions, Action(Syncer)); i >= 0 && stage.Last && s.Options.HasManifests {
+		stage.Actions = slices.Insert(stage.Actions, i, Action(Manifests))
+	}
 	return stage
 }
 

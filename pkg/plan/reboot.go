@@ -61,7 +61,7 @@ func (g Reboot) next(s *health.Snapshot) Stage {
 			Outage: outage(s, role),
 		}
 		if role == WorkerRole {
-			a.BatchSize = batchSize(len(all.withRole(role)))
+			a.BatchSize = batchSize(s, len(all.withRole(role)))
 		}
 		stage.add(a)
 	}

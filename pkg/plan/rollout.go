@@ -1,9 +1,11 @@
 package plan
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -73,7 +75,31 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 }
 
 // batchSize returns how many of the workers may be interrupted at the same time.
-func batchSize(workers int) int { return max(1, workers/10) }
+func batchSize(s *health.Snapshot, workers int) int {
+	return max(1, min(workers*workerPercent(s)/100, cmp.Or(s.Options.MaxWorkers, workers)))
+}
+
+func workerPercent(s *health.Snapshot) int { return cmp.Or(s.Options.WorkerPercent, 10) }
+
+// Taint is what a Node has from its drain until it's back in service, as KEY=VALUE:EFFECT. It's empty for none.
+type Taint string
+
+// taintFor returns the taint for the Node of a controller or worker.
+func taintFor(s *health.Snapshot, isController bool) Taint {
+	if isController && !s.Options.TaintsControllers {
+		return ""
+	}
+	return Taint(s.Options.Taint)
+}
+
+// evictions returns the consequence for the drained hosts. It only applies if the taint evicts pods.
+func (t Taint) evictions(drained ...Host) []Consequence {
+	if !strings.HasSuffix(string(t), ":NoExecute") {
+		return nil
+	}
+	return []Consequence{{EvictsPods, "The taint " + string(t) + " evicts pods from %s, regardless of PodDisruptionBudgets.",
+		drained}}
+}
 
 // controllerOutage says what clients notice while one controller is down. The text is empty if clients just use the
 // other controllers. The function counts hosts instead of members, so that the text is the same before and after a

@@ -34,6 +34,7 @@ type Server struct {
 	Worker  Host   // the worker that runs on this host; zero if there's none, or if it has no Node
 	Node    string // empty if it has none
 	Drain   bool   // its Node is drained when it leaves
+	Taint   Taint  // for the drain
 	Repoint bool   // its kubelet has missed a new address of the load balancer
 
 	observed health.Host
@@ -82,7 +83,7 @@ func controllerServer(s *health.Snapshot, c controller, skipDrain bool) Server {
 		server.addProblem(errors.New("it has no EtcdMember yet: wait until k0s has started there"))
 	}
 	if n, found := s.NodeOf(c.Host); found {
-		server.setNode(n, skipDrain)
+		server.setNode(s, n, skipDrain)
 	}
 	return server
 }
@@ -97,7 +98,7 @@ func balancerServer(s *health.Snapshot, b health.LoadBalancer, skipDrain bool) S
 		if n, found := s.NodeOf(w.Host); found { // otherwise, it has no pods
 			server.Worker, server.aliases = HostOf(w.Host), append(server.aliases, n.Name, w.Target)
 			server.setMark(cmp.Or(server.Mark, n.DrainedBy))
-			server.setNode(n, skipDrain)
+			server.setNode(s, n, skipDrain)
 		}
 	}
 	return server
@@ -112,7 +113,7 @@ func workerServer(s *health.Snapshot, w worker, skipDrain bool) Server {
 	}
 	server.Worker, server.Repoint = server.Host, n.DrainedBy == health.MaintenanceMark && w.Bypasses
 	server.setMark(n.DrainedBy)
-	server.setNode(n, skipDrain)
+	server.setNode(s, n, skipDrain)
 	return server
 }
 
@@ -124,13 +125,13 @@ func (server *Server) setMark(mark string) {
 	}
 }
 
-// setNode sets Node and Drain. Call setMark first.
-func (server *Server) setNode(n kube.Node, skipDrain bool) {
+// setNode sets Node, Drain and Taint. Call setMark first.
+func (server *Server) setNode(s *health.Snapshot, n kube.Node, skipDrain bool) {
 	server.Node = n.Name
 	switch {
 	case skipDrain:
 	case n.Ready || n.NoNetwork:
-		server.Drain = true
+		server.Drain, server.Taint = true, taintFor(s, server.Role == ControllerRole)
 	case !health.OutOfService(server.Mark): // its kubelet can't stop pods
 		server.addProblem(fmt.Errorf("can't drain the Node %s, because it isn't ready: %s: repair it, or use --skip-drain",
 			n.Name, n.Problem))
@@ -190,6 +191,15 @@ func (all Servers) risk() Risk {
 		return EvictsPods
 	}
 	return Restarts
+}
+
+// evictions returns the consequences of the taints that the servers' Nodes get.
+func (all Servers) evictions() []Consequence {
+	var consequences []Consequence
+	for _, server := range filter(all, func(server Server) bool { return server.Drain }) {
+		consequences = append(consequences, server.Taint.evictions(server.Host)...)
+	}
+	return consequences
 }
 
 // TakeOutStage returns a stage without actions. It has the conditions under which any host can be taken out of service.

@@ -77,7 +77,7 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets))})
 	stage.add(UpdateWorkers{
 		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, NewConfig: newConfig,
-		BatchSize: batchSize(len(allWorkers)),
+		BatchSize: batchSize(s, len(allWorkers)), Percent: workerPercent(s), Taint: taintFor(s, false),
 	})
 	stage.addIf(len(stage.Actions) > 0, VerifyCluster{})
 

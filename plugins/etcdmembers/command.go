@@ -81,7 +81,12 @@ func (o *Options) run(act runFunc, needsFile bool) runFunc {
 			return &cli.UsageError{Err: err}
 		}
 		command.SilenceUsage = true
-		if needsFile || o.File != "" {
+		if !needsFile && o.SSH {
+			if err := o.SelectOptionalFile(); err != nil {
+				return err
+			}
+		}
+		if needsFile || len(o.Files) > 0 {
 			if err := o.SelectFile(); err != nil {
 				return err
 			}

@@ -58,7 +58,7 @@ func (o *Options) connector() func(context.Context) (*connection, error) {
 			return conn, cmp.Or(err, o.CheckExpiry())
 		}
 		toHosts := connect.WithTimeout(o.RequestTimeout)
-		if o.File == "" {
+		if len(o.Files) == 0 {
 			var err error
 			if toHosts, err = o.Discover(ctx, toHosts); err != nil {
 				return nil, err

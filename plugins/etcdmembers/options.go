@@ -37,7 +37,7 @@ func (o *Options) Validate() error {
 	if o.Interval <= 0 {
 		errs = append(errs, fmt.Errorf("--interval=%s: want a positive duration", o.Interval))
 	}
-	if !o.SSH && o.File != "" {
+	if !o.SSH && len(o.Files) > 0 {
 		errs = append(errs, errors.New("-f and --ssh=false can't be combined, because the cluster file is only used "+
 			"for SSH: omit one"))
 	}
@@ -47,7 +47,7 @@ func (o *Options) Validate() error {
 // Complete reads the cluster file, if there is one.
 func (o *Options) Complete() error {
 	o.ConnectTimeout = o.RequestTimeout
-	if o.File != "" {
+	if len(o.Files) > 0 {
 		if err := o.Options.Complete(); err != nil {
 			return err
 		}

@@ -138,7 +138,7 @@ func (o *Options) watch(ctx context.Context) error {
 // title says which cluster the dashboard shows.
 func (o *Options) title() string {
 	name := ""
-	if o.File != "" {
+	if len(o.Files) > 0 {
 		name = o.Cluster.Cluster.Name
 	} else if selected, _, err := o.KubeFlags.SelectedContext(); err == nil {
 		name = selected

@@ -68,7 +68,8 @@ func (o *Options) Complete() error {
 			return err
 		}
 		if !growth.Wanted[0].IsController() {
-			return fmt.Errorf("%s is a worker in %s: remove that entry first, or use another host", o.ReplaceWith, o.File)
+			return fmt.Errorf("%s is a worker in %s: remove that entry first, or use another host", o.ReplaceWith,
+				o.Cluster.Name)
 		}
 		o.replacement, o.entries, o.Replacement = growth.Wanted[0], entries, growth.Wanted[0].Conn.ID()
 	}

@@ -54,6 +54,9 @@ func (d dialog) describe(out io.Writer, p plan.Plan) {
 			deleted = append(deleted, cli.Count(n, "backup")+" in "+k0s.BackupDir)
 		}
 		fmt.Fprintf(out, "On %s, the command deletes %s.\n", m.Conn.Name(), health.List(deleted))
+		for _, hook := range execute.ResetHooks(m) {
+			fmt.Fprintf(out, "It runs this reset hook there: %s\n", hook.Text)
+		}
 	}
 	if !p[0].Removal.Reachable() && !d.Target.Gone() {
 		fmt.Fprintln(out, "The host is unreachable, so k0s stays on it.")

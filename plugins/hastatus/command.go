@@ -44,6 +44,9 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 				return &cli.UsageError{Err: err}
 			}
 			command.SilenceUsage = true // later errors aren't about the command line
+			if err := o.SelectOptionalFile(); err != nil {
+				return err
+			}
 			return o.Run(command.Context())
 		},
 	})

@@ -19,7 +19,7 @@ import (
 // the API knows.
 func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	o.Timeout, o.ConnectTimeout = o.RequestTimeout, o.RequestTimeout // the command only waits for responses
-	if o.File != "" {
+	if len(o.Files) > 0 {
 		if err := cmp.Or(o.SelectFile(), o.Complete()); err != nil {
 			return nil, err
 		}
@@ -27,7 +27,7 @@ func (o *Options) observe(ctx context.Context) (*health.Snapshot, error) {
 	reporter := o.Reporter(report.ModePlain)
 	defer func() { _ = reporter.Close() }() // it only shows warnings
 	connect := machine.ConnectBy(o.Connector(reporter)).WithTimeout(o.Timeout)
-	if o.File == "" {
+	if len(o.Files) == 0 {
 		began := time.Now()
 		var err error
 		if connect, err = o.Discover(ctx, connect); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/client-go/tools/clientcmd/api"
 
@@ -24,6 +25,16 @@ func (f flags) value(name string) string {
 		return ""
 	}
 	return flag.Value.String()
+}
+
+// files returns the values of -f.
+func (f flags) files() []string {
+	if flag := f.command.Flag("filename"); flag != nil {
+		if list, repeats := flag.Value.(pflag.SliceValue); repeats {
+			return list.GetSlice()
+		}
+	}
+	return nil
 }
 
 // kube returns the kubectl flags that select a cluster.
@@ -80,7 +91,7 @@ func members(ctx context.Context, f flags) []candidate {
 // etcdMembers returns the names of the EtcdMember objects. With a cluster file, it only asks the API if a flag selects
 // the kubeconfig, because the user's current context may be another cluster.
 func (f flags) etcdMembers(ctx context.Context) []candidate {
-	if f.value("filename") != "" && !f.namesKubeconfig() {
+	if len(f.files()) > 0 && !f.namesKubeconfig() {
 		return nil
 	}
 	settings, err := f.kube().ToRESTConfig()
@@ -147,25 +158,29 @@ func (f flags) controllers() []*config.HostEntry {
 
 // file returns the cluster file, or nil if there's none that can be read.
 func (f flags) file() *config.File {
-	path := f.value("filename")
-	if path == "" {
-		path = f.recordedFile()
+	paths := f.files()
+	if len(paths) == 0 {
+		paths = f.recordedFiles()
 	}
-	if path == "" {
+	if len(paths) == 0 {
+		paths = []string{config.DefaultFile()}
+	}
+	texts, err := config.Read(paths, nil)
+	if err != nil {
 		return nil
 	}
-	file, err := config.LoadHosts(path)
+	file, err := config.LoadHosts(texts)
 	if err != nil {
 		return nil
 	}
 	return file
 }
 
-// recordedFile returns the path of the cluster file that the kubeconfig's context records, or an empty string.
-func (f flags) recordedFile() string {
+// recordedFiles returns the paths that the kubeconfig's context records.
+func (f flags) recordedFiles() []string {
 	all, err := f.kube().ToRawKubeConfigLoader().RawConfig()
-	if err != nil || f.command.Flag("context") == nil { // commands without --context require -f
-		return ""
+	if err != nil || f.command.Flag("context") == nil { // commands without --context ignore the record
+		return nil
 	}
-	return kube.RecordedFile(all.Contexts[cmp.Or(f.value("context"), all.CurrentContext)]).Path
+	return kube.RecordedFile(all.Contexts[cmp.Or(f.value("context"), all.CurrentContext)]).Paths
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 )
 
@@ -87,3 +88,15 @@ func (d *Drift) String() string {
 
 // String lists the changes.
 func (u *NodeUpdate) String() string { return Table("Changes on the Node "+u.Name+":", u.Changes) }
+
+// Hooks describes hooks of a host as they're written in the cluster file.
+func Hooks(h *config.HostEntry, before, after []string) []Change {
+	var changes []Change
+	for _, hook := range before {
+		changes = append(changes, Change{Where: "run before", Text: h.Written(hook)})
+	}
+	for _, hook := range after {
+		changes = append(changes, Change{Where: "run after", Text: h.Written(hook)})
+	}
+	return changes
+}

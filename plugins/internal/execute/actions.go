@@ -274,6 +274,8 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 		return syncerinstall.Install(e.found.syncer)
 	case plan.SyncerLabels:
 		return syncerinstall.LabelNodes(cp)
+	case plan.Manifests:
+		return applyManifests(cp)
 	case plan.FileEntries:
 		return e.Entries.Add()
 	}

@@ -99,7 +99,7 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.TransferLeadership:
 		return l.moveLeader()
 	case plan.DrainTarget:
-		return l.drainNode()
+		return l.drainNode(a.Taint)
 	case plan.AwaitNoNewConnections:
 		return loadbalancer.AwaitQuiet(lb, l.servers())
 	case plan.EndAPIConnections:
@@ -119,7 +119,7 @@ func (l *removal) step(action plan.Action) step.Step {
 	case plan.KeepOrphanedData:
 		return l.keepData()
 	case plan.ResetTarget:
-		return machine.Reset(l.cp.Settings, []*machine.Machine{l.machine})
+		return l.reset()
 	case plan.RemoveFromBalancer:
 		return lb.Remove(l.servers(), cp.ReservedServers)
 	case plan.RemoveFromConfigMap:

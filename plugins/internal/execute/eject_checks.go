@@ -32,7 +32,7 @@ func (e *Executor) checkRemoval(ctx context.Context, c plan.Check, stage plan.St
 	case plan.TargetIsDown:
 		err = l.checkDown(ctx)
 	case plan.NodeCanBeDrained:
-		_, err = l.drainNode().Detail(ctx)
+		_, err = l.drainNode("").Detail(ctx)
 	case plan.BalancersCanDrain:
 		l.lb.WarnOfDown()
 		return append(l.lb.CheckRemoval(ctx, l.servers(), l.otherServers()),

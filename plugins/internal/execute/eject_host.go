@@ -11,7 +11,9 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
 
 func (l *removal) disable() step.Step {
@@ -47,6 +49,44 @@ func (l *removal) keepData() step.Step {
 			return nil
 		},
 	}
+}
+
+// reset runs the host's reset hooks around the reset. With hooks, it's never skipped, because an interrupted run may not
+// have run them all.
+func (l *removal) reset() step.Step {
+	m := l.machine
+	reset := machine.Reset(l.cp.Settings, []*machine.Machine{m})
+	if len(ResetHooks(m)) == 0 {
+		return reset
+	}
+	return step.Step{
+		Detail: func(ctx context.Context) ([]string, error) {
+			lines, err := reset.Detail(ctx)
+			for _, hook := range ResetHooks(m) {
+				lines = append(lines, fmt.Sprintf("%s: %s: %s", m.Conn.Name(), hook.Where, hook.Text))
+			}
+			return lines, err
+		},
+		Run: func(ctx context.Context) error {
+			line := l.cp.Report.Host(m.Name())
+			if err := m.RunCommands(ctx, line, "before", m.Entry.Hooks.BeforeReset); err != nil {
+				return err
+			}
+			reason, err := reset.Skip(ctx)
+			if err == nil && reason == "" {
+				err = reset.Run(ctx)
+			}
+			if err != nil {
+				return err
+			}
+			return m.RunCommands(ctx, line, "after", m.Entry.Hooks.AfterReset)
+		},
+	}
+}
+
+// ResetHooks returns the hooks of plan.ResetTarget, as they're written in the cluster file.
+func ResetHooks(m *machine.Machine) []drift.Change {
+	return drift.Hooks(m.Entry, m.Entry.Hooks.BeforeReset, m.Entry.Hooks.AfterReset)
 }
 
 func (l *removal) removeBackups() step.Step {
@@ -109,6 +149,9 @@ func (l *removal) removeEntry() step.Step {
 // such entry. A replacement's entry is added first, because the file needs at least one controller.
 func (l *removal) editedFile() (before, after []byte, err error) {
 	name := l.cp.File.Name
+	if name == config.StdinName {
+		return nil, nil, fmt.Errorf("%w: remove the entry for %s yourself", config.ErrStdin, l.machine.Entry.Conn)
+	}
 	if l.Replacement != "" {
 		before, err = l.Entries.Text()
 	} else if before, err = os.ReadFile(name); err != nil {

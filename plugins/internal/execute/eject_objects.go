@@ -8,6 +8,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
@@ -34,8 +35,8 @@ func (l *removal) mark() step.Step {
 	}
 }
 
-func (l *removal) drainNode() step.Step {
-	return rollout.DrainNode(l.cp, l.Node, l.Inputs.Removal.Drain)
+func (l *removal) drainNode(taint plan.Taint) step.Step {
+	return rollout.DrainNode(l.cp, l.Node, l.Inputs.Removal.Drain.WithTaint(string(taint)))
 }
 
 // ownObjects has the names of the controller's objects in the API. A name is empty if the object doesn't exist.

@@ -126,8 +126,8 @@ func writeKubeconfig(cp *controlplane.Scope, k kubeconfigFile) step.Step {
 		},
 		Detail: func(context.Context) ([]string, error) {
 			line := fmt.Sprintf("%s: context %s, %s", k.Path, k.Context, cp.File.LoadBalancer.APIServer())
-			if k.ClusterFile.Path != "" {
-				line += ", cluster file " + k.ClusterFile.Path
+			if len(k.ClusterFile.Paths) > 0 {
+				line += ", cluster file " + health.List(k.ClusterFile.Paths)
 			}
 			return []string{line}, nil
 		},

@@ -29,7 +29,7 @@ func (e *Executor) Preview(ctx context.Context, p plan.Plan) (*preview.Preview, 
 			v.Append(preview.Add, m.NodeName(), e.describeNew(m)...)
 		}
 		if r := stage.Removal; r != nil {
-			v.Append(preview.Remove, r.Name, drift.Change{Where: "role", Text: string(e.TargetHost(r.Target).Entry.Role)})
+			v.Append(preview.Remove, r.Name, e.describeRemoved(stage)...)
 		}
 		for _, a := range stage.Actions {
 			e.previewHosts(v, a, joining)
@@ -48,7 +48,7 @@ func (e *Executor) Preview(ctx context.Context, p plan.Plan) (*preview.Preview, 
 	if len(parts) > 0 {
 		v.Append(preview.Update, "the cluster", parts...)
 	}
-	return v, err
+	return v, errors.Join(err, e.previewManifests(ctx, v, p))
 }
 
 // describeNew lists what a new host gets. That includes everything that runs as root there.
@@ -70,9 +70,36 @@ func (e *Executor) describeNew(m *machine.Machine) []drift.Change {
 		add("k0s", "copy it from a controller, unless the host has that version")
 	}
 	add("files", m.PlannedFiles()...)
-	add("run before", m.Entry.Hooks.Before...)
-	add("run after", m.Entry.Hooks.After...)
+	return append(details, drift.Hooks(m.Entry, m.Entry.Hooks.Before, m.Entry.Hooks.After)...)
+}
+
+// describeRemoved lists the role of the host that a stage removes, and the hooks that run there.
+func (e *Executor) describeRemoved(stage plan.Stage) []drift.Change {
+	m := e.TargetHost(stage.Removal.Target)
+	details := []drift.Change{{Where: "role", Text: string(m.Entry.Role)}}
+	if _, resets := plan.Find[plan.ResetTarget](plan.Plan{stage}); resets {
+		details = append(details, ResetHooks(m)...)
+	}
 	return details
+}
+
+// previewManifests adds the manifests that differ from their objects now.
+func (e *Executor) previewManifests(ctx context.Context, v *preview.Preview, p plan.Plan) error {
+	if !slices.Contains(p.Actions(), plan.Action(plan.Manifests)) {
+		return nil
+	}
+	due, rejections, err := dueManifests(ctx, e.cp)
+	for _, rejection := range rejections {
+		e.cp.Report.Warn("a dry run of a manifest failed: " + rejection.Error())
+	}
+	var details []drift.Change
+	for _, name := range due {
+		details = append(details, drift.Change{Where: "apply", Text: name})
+	}
+	if len(details) > 0 {
+		v.Append(preview.Update, "objects in the cluster", details...)
+	}
+	return err
 }
 
 // previewHosts adds what an action of a setup does to hosts that aren't new.
@@ -110,7 +137,9 @@ func (e *Executor) previewParts(ctx context.Context, p plan.Plan) ([]drift.Chang
 		case plan.InstallPackages:
 			steps = append(steps, named(e.step(plan.BalancerPackages), plan.BalancerPackages))
 		case plan.Configure, plan.ClearTokens:
-			steps = append(steps, named(e.step(a), a))
+			if a != plan.Action(plan.Manifests) { // see previewManifests
+				steps = append(steps, named(e.step(a), a))
+			}
 		}
 	}
 	// If hosts join or leave, the diffs only have their servers.

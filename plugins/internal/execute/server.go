@@ -133,7 +133,7 @@ func (e *Executor) addWorkerSteps(s *server, m *machine.Machine) {
 
 func (e *Executor) addNodeSteps(s *server, m *machine.Machine) {
 	cp := e.cp
-	s.steps.Drain = rollout.DrainNodeIf(s.Drain, cp, s.Node, e.Rollout.Drain)
+	s.steps.Drain = rollout.DrainNodeIf(s.Drain, cp, s.Node, e.Rollout.Drain.WithTaint(string(s.Taint)))
 	s.steps.Await = append(s.steps.Await, step.Step{Title: "waiting for its Node", Run: func(ctx context.Context) error {
 		nodes, err := cp.Nodes(ctx)
 		if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
 
-// pendingHooks exists on a host while its "after" hooks have yet to run. Hooks only run on hosts that this run sets up.
+// pendingHooks exists on a host while its "after" hooks have yet to run. They only run on hosts that this run sets up.
 // If a run is interrupted before the "after" hooks, the host already looks set up to the next run. Only this file then
 // shows that the hooks still have to run.
 const pendingHooks = "/etc/k0s/kubectl-ha.hooks"
@@ -48,19 +48,19 @@ func (m *Machine) hooks(stage string) []string {
 }
 
 func (m *Machine) runHooks(ctx context.Context, line *report.HostLine, stage string) error {
-	if err := m.RunCommands(ctx, line, "apply."+stage, m.hooks(stage)); err != nil || stage != "after" {
+	if err := m.RunCommands(ctx, line, stage, m.hooks(stage)); err != nil || stage != "after" {
 		return err
 	}
 	_, err := m.Conn.Output(ctx, shell.Script("rm -f "+pendingHooks), nil)
 	return err
 }
 
-// RunCommands runs the commands of a hook, such as "upgrade.before", until one fails.
-func (m *Machine) RunCommands(ctx context.Context, line *report.HostLine, hook string, commands []string) error {
+// RunCommands runs hooks until one fails. The stage is "before" or "after".
+func (m *Machine) RunCommands(ctx context.Context, line *report.HostLine, stage string, commands []string) error {
 	for i, command := range commands {
 		line.Update(fmt.Sprintf("hook %d of %d", i+1, len(commands)))
 		if err := m.Conn.Script(ctx, shell.Trusted(command)); err != nil { //nolint:forbidigo // the user's own command
-			return m.At(fmt.Errorf("hook %s[%d]: %w", hook, i, err))
+			return m.At(fmt.Errorf("%q hook %d of %d: %w", stage, i+1, len(commands), err))
 		}
 	}
 	return nil

@@ -33,6 +33,7 @@ type Settings struct {
 	Parallel int           // number of hosts to work on at the same time
 	Timeout  time.Duration // for each condition that a step waits for
 	Report   *report.Reporter
+	Uploads  chan struct{} // has an item for each running upload, so its capacity limits them; nil for no limit
 
 	// RequestTimeout is how long a host, an etcd member or an API server may take to respond before it counts as
 	// unreachable.

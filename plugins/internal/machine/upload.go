@@ -89,6 +89,14 @@ func (f remoteFile) Close() error {
 // skipped is true.
 func (s *Settings) Upload(ctx context.Context, conn Conn, name string, f File, to string,
 	mode fs.FileMode) (skipped bool, err error) {
+	if s.Uploads != nil {
+		select {
+		case s.Uploads <- struct{}{}:
+			defer func() { <-s.Uploads }()
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
 	content, err := f.open(ctx)
 	if err != nil {
 		return false, err

@@ -27,7 +27,7 @@ func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	var d *drift.Drift
 	var unknown error
 	var comparing sync.WaitGroup
-	if o.Options.File != "" {
+	if len(o.Options.Files) > 0 {
 		comparing.Go(func() { d, unknown = drift.Compare(ctx, cp) })
 	}
 	s := o.observeAll(ctx, cp)

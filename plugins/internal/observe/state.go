@@ -112,7 +112,7 @@ func (o *Observer) addStatuses() {
 func (o *Observer) complete() {
 	s, cp := o.state, o.Scope()
 	lb, stalePeers := o.LoadBalancer(cp), k0sconfig.WithOldPeers(cp)
-	s.Address = o.Options.Address(lb.Config)
+	s.Address, s.Options = o.Options.Address(lb.Config), o.Options.PlanOptions()
 	s.Endpoint.URL, s.Endpoint.RestartEffect = lb.Config.APIServer(), lb.RestartEffect()
 	s.Endpoint.Unicast = lb.Config.CPLB && k0sconfig.Shared(cp).Unicast()
 	for _, m := range o.workers {

@@ -25,7 +25,8 @@ type Entries struct {
 	targets []string // [USER@]HOST[:PORT]
 	key     string   // from --ssh-key
 	role    config.Role
-	path    string // of the cluster file
+	path    string // of the file with the Cluster document
+	stdin   []byte // the cluster file, if it's from standard input
 	kept    bool   // don't change the file
 }
 
@@ -33,7 +34,7 @@ type Entries struct {
 // to o.Cluster. The file itself only changes when the step from Entries.Add runs. If the file has a host as a worker, and
 // the role is a controller's, or the other way around, AddHosts returns an error.
 func (o *Options) AddHosts(role config.Role, targets ...string) (Growth, Entries, error) {
-	e := Entries{key: o.key(), role: role, path: o.File, kept: !o.EditFile}
+	e := Entries{key: o.key(), role: role, path: o.fileName(), kept: !o.EditFile, stdin: o.stdin}
 	targets = slices.Clone(targets)
 	for i, target := range targets {
 		if o.Cluster.Cluster.Find(target) == nil {
@@ -70,14 +71,20 @@ func (o *Options) readWith(e Entries) error {
 	if len(e.targets) == 0 {
 		return nil
 	}
+	if e.path == config.StdinName && !e.kept {
+		return &cli.UsageError{Err: fmt.Errorf("%w: add the entry for %s yourself, or use --edit-file=false", config.ErrStdin,
+			strings.Join(e.targets, ", "))}
+	}
 	file, err := e.added()
 	if err != nil {
 		return err
 	}
-	if err := o.use(config.LoadText(o.File, file.data, o.targets(o.LoadBalancers)...)); err != nil {
+	texts := slices.Clone(o.texts)
+	texts[slices.IndexFunc(texts, func(t config.Text) bool { return t.Name == e.path })].Data = file.data
+	if err := o.use(config.Load(texts, o.targets(o.LoadBalancers)...)); err != nil {
 		return err
 	}
-	remedy := "add its entry to " + o.File + " first"
+	remedy := "add its entry to " + e.path + " first"
 	for _, what := range file.leftOut {
 		o.Cluster.Warnings = append(o.Cluster.Warnings, what+", unlike the other hosts: if it needs any, "+remedy)
 	}
@@ -93,6 +100,9 @@ type edited struct {
 
 // added reads the current file and adds the missing entries, without writing it.
 func (e Entries) added() (edited, error) {
+	if e.path == config.StdinName {
+		return e.addedTo(e.stdin)
+	}
 	data, err := os.ReadFile(e.path)
 	if err != nil {
 		return edited{}, fmt.Errorf("reading cluster file: %w", err)

@@ -5,8 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,7 +25,7 @@ type Options struct {
 	genericiooptions.IOStreams
 	SSHFlags
 
-	File          string
+	Files         []string // values of -f: files, folders and config.Stdin
 	LoadBalancers []string // [USER@]HOST[:PORT]
 	Kubeconfig    string   // empty for kubectl's default
 	EditFile      bool     // write added and removed hosts to the cluster file
@@ -56,7 +55,7 @@ type Options struct {
 	// Kubeconfigs are files that may have the cluster's admin certificate, in addition to the default ones.
 	Kubeconfigs []string
 
-	// KubeFlags select a context, which may record the cluster file. KubeFlags is nil if the command requires -f.
+	// KubeFlags select a context, which may record the cluster file. KubeFlags is nil if the command ignores the context.
 	KubeFlags *KubeFlags
 
 	Cluster *config.File // set by Complete or Discover
@@ -67,9 +66,11 @@ type Options struct {
 	began       time.Time
 	flags       *pflag.FlagSet     // set by AddClusterFlags
 	userAPI     *kube.Cluster      // see UserAPI
-	recordedFor *kubeconfigCluster // the cluster of the context that records File; nil if File is from -f
+	recordedFor *kubeconfigCluster // the cluster that Files has to be for; nil if Files is from -f
 	warned      []string           // the cluster file's warnings that the user has seen
-	fileInfo    fs.FileInfo        // of the cluster file when Complete read it
+	texts       []config.Text      // what Complete has read
+	versions    []string           // see fileVersions; from that time
+	stdin       []byte             // nil until it's read
 }
 
 // NewOptions returns the defaults.
@@ -89,10 +90,8 @@ func (o *Options) UserAPI() *kube.Cluster { return o.userAPI }
 // AddClusterFlags adds the flags that all commands have. They select the hosts, and say how to reach them.
 func (o *Options) AddClusterFlags(flags *pflag.FlagSet) {
 	o.flags = flags
-	flags.StringVarP(&o.File, "filename", "f", o.File, "cluster file")
+	o.AddFileFlags(flags)
 	flags.StringVar(&o.Kubeconfig, "kubeconfig", "", "your kubeconfig, if it isn't $KUBECONFIG or ~/.kube/config")
-	flags.StringArrayVar(&o.LoadBalancers, "lb", nil,
-		"HAProxy host that isn't in the cluster file, as [USER@]HOST[:PORT]; can be repeated")
 	o.addSSHFlags(flags)
 	flags.DurationVar(&o.RequestTimeout, "request-timeout", o.RequestTimeout, "how long a host may take to respond")
 	flags.BoolVarP(&o.Verbose, cli.VerboseFlag, "v", false, "also show skipped steps, commands on hosts, and logs")
@@ -145,7 +144,10 @@ func (o *Options) Selection() health.Selection {
 	if o.KubeFlags != nil { // otherwise, the kubeconfig's current context may be another cluster
 		names = append([]string{"kubeconfig", "context", "cluster", "user", "data-dir"}, names...)
 	}
-	s := health.Selection{File: o.File, Balancers: o.LoadBalancers}
+	s := health.Selection{File: o.fileName(), Balancers: o.LoadBalancers}
+	if !slices.Equal(o.Files, []string{s.File}) {
+		s.Paths = o.Files
+	}
 	for _, name := range names {
 		if o.flags.Changed(name) {
 			s.Flags = append(s.Flags, "--"+name, o.flags.Lookup(name).Value.String())
@@ -157,32 +159,6 @@ func (o *Options) Selection() health.Selection {
 // WithClusterFlags appends the flags that select the same cluster to one of our commands, such as "kubectl ha join".
 func (o *Options) WithClusterFlags(command string) string { return o.Selection().Suggest(command) }
 
-// Complete reads the cluster file.
-func (o *Options) Complete() error {
-	o.fileInfo, _ = os.Stat(o.File) // reading the file reports the error
-	switch {
-	case o.File == "":
-		return &cli.UsageError{Err: errors.New("no cluster file specified: use -f FILE")}
-	case o.ControllersOnly:
-		return o.useControllers(config.LoadHosts(o.File))
-	}
-	return o.use(config.Load(o.File, o.targets(o.LoadBalancers)...))
-}
-
-// CheckFileUnchanged returns an error if the cluster file was written after Complete. The goal comes from
-// the file, so a plan for the previous content could add a host again that another command has just removed.
-func (o *Options) CheckFileUnchanged() error {
-	before := o.fileInfo
-	if before == nil || !before.Mode().IsRegular() { // a pipe can't be read again
-		return nil
-	}
-	if now, err := os.Stat(o.File); err != nil || !now.ModTime().Equal(before.ModTime()) || now.Size() != before.Size() {
-		err := fmt.Errorf("%s has changed since this command read it: run the same command again", o.File)
-		return &cli.UncheckedError{Err: err}
-	}
-	return nil
-}
-
 // use stores a cluster file in o.Cluster, unless reading it has failed.
 func (o *Options) use(file *config.File, err error) error {
 	if err != nil {
@@ -190,6 +166,9 @@ func (o *Options) use(file *config.File, err error) error {
 	}
 	o.addKey(file)
 	o.Cluster = file
+	if parallel, limit := o.flags.Lookup("parallel"), file.Cluster.Concurrency.Limit; parallel != nil && !parallel.Changed {
+		o.Parallel = cmp.Or(limit, o.Parallel)
+	}
 	return nil
 }
 
@@ -209,10 +188,27 @@ func (o *Options) useControllers(file *config.File, err error) error {
 
 // NewSettings returns the settings for the steps.
 func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
-	return &machine.Settings{
+	s := &machine.Settings{
 		Parallel: o.Parallel, Timeout: o.Timeout, RequestTimeout: o.RequestTimeout, Report: reporter,
 		Selection: o.Selection(),
 	}
+	if o.Cluster != nil && o.Cluster.Cluster.Concurrency.Uploads > 0 {
+		s.Uploads = make(chan struct{}, o.Cluster.Cluster.Concurrency.Uploads)
+	}
+	return s
+}
+
+// PlanOptions returns the cluster file's options for plans.
+func (o *Options) PlanOptions() health.Options {
+	c := o.Cluster.Cluster
+	options := health.Options{
+		WorkerPercent: c.Concurrency.WorkerDisruptionPercent, MaxWorkers: c.Concurrency.Limit,
+		Taint: c.EvictTaint.Taint, TaintsControllers: c.EvictTaint.ControllerWorkers, HasManifests: len(o.Cluster.Manifests) > 0,
+	}
+	if o.flags.Changed("parallel") {
+		options.MaxWorkers = o.Parallel
+	}
+	return options
 }
 
 // Address returns where the cluster file says that clients reach the control plane. The argument is its load balancer,

@@ -59,7 +59,7 @@ func (o *Options) Confirmer() *cli.Confirmer {
 // CheckConfirmed returns a cli.RefusedError if a flag confirms another cluster than the one in the file.
 func (o *Options) CheckConfirmed(flag, confirmed string) error {
 	if name := o.Cluster.Cluster.Name; confirmed != "" && confirmed != name {
-		return cli.Refuse("%s=%s: %s is for the cluster %s: correct one of them", flag, confirmed, o.File, name)
+		return cli.Refuse("%s=%s: %s is for the cluster %s: correct one of them", flag, confirmed, o.fileName(), name)
 	}
 	return nil
 }

@@ -35,6 +35,9 @@ func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.S
 				return nil, err
 			}
 			lines := []string{"cordon " + name}
+			if options.Taint != "" {
+				lines = append(lines, "taint it with "+options.Taint)
+			}
 			for _, pod := range pods {
 				lines = append(lines, "evict "+pod)
 			}

@@ -102,12 +102,7 @@ func (r *Updater) shown(hosts []plan.Host, newConfig bool) []*drift.Update {
 		if u.Upgrade != "" {
 			add("source", r.release.Source(u.Machine))
 		}
-		for _, hook := range u.Entry.Hooks.BeforeUpgrade {
-			add("run before", u.Entry.Written(hook))
-		}
-		for _, hook := range u.Entry.Hooks.AfterUpgrade {
-			add("run after", u.Entry.Written(hook))
-		}
+		u.Changes = append(u.Changes, drift.Hooks(u.Entry, u.Entry.Hooks.BeforeUpgrade, u.Entry.Hooks.AfterUpgrade)...)
 		all = append(all, &u)
 	}
 	return all

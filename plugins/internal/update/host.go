@@ -82,13 +82,13 @@ func (a *attempt) save(ctx context.Context) error {
 }
 
 func (a *attempt) begin(ctx context.Context) error {
-	return a.RunCommands(ctx, a.line(), "upgrade.before", a.Entry.Hooks.BeforeUpgrade)
+	return a.RunCommands(ctx, a.line(), "before", a.Entry.Hooks.BeforeUpgrade)
 }
 
 // finish also runs the "after" hooks if the host keeps its previous settings, because those hooks may undo the "before"
 // hooks.
 func (a *attempt) finish(ctx context.Context) error {
-	if err := a.RunCommands(ctx, a.line(), "upgrade.after", a.Entry.Hooks.AfterUpgrade); err != nil {
+	if err := a.RunCommands(ctx, a.line(), "after", a.Entry.Hooks.AfterUpgrade); err != nil {
 		return err
 	}
 	return a.At(a.K0s.DropPrevious(ctx))

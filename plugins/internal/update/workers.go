@@ -30,7 +30,7 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 				return err
 			}
 			return inBatches(ctx, r.updates(a.Hosts), a.BatchSize, func(ctx context.Context, u *drift.Update) error {
-				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), u.In(a.Drain))
+				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), u.In(a.Drain), a.Taint)
 			})
 		},
 	}
@@ -56,10 +56,10 @@ func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
 
 // updateWorker only returns an error if the new settings may have caused the failure. After other problems, such as a
 // Node that can't be drained, the run continues without the worker.
-func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool) error {
+func (r *Updater) updateWorker(ctx context.Context, a *attempt, drain bool, taint plan.Taint) error {
 	restart := rollout.RestartWorker(a.Machine)
 	if a.node.Name != "" {
-		restart.Host.Drain = rollout.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain)
+		restart.Host.Drain = rollout.DrainNodeIf(drain && a.node.Ready, r.cp, a.node.Name, r.drain.WithTaint(string(taint)))
 	}
 	err := a.run(ctx, restart)
 	wasBroken := restart.Unfinished() && !a.node.Ready && !a.node.NoNetwork // the previous settings don't work either

@@ -31,10 +31,10 @@ func walk(visit func(command *cobra.Command, args []string)) {
 	descend(Commands(genericiooptions.NewTestIOStreamsDiscard()), nil)
 }
 
-// walkConnecting is like walk, without the commands that only print a script or need a subcommand.
+// walkConnecting is like walk, without the commands that connect to nothing or need a subcommand.
 func walkConnecting(visit func(command *cobra.Command, args []string)) {
 	walk(func(command *cobra.Command, args []string) {
-		if name := command.Name(); name != "script" && name != "maintenance" {
+		if !slices.Contains([]string{"script", "validate", "maintenance"}, command.Name()) {
 			visit(command, args)
 		}
 	})

@@ -45,7 +45,7 @@ func Load(texts []Text, balancers ...string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	f, problems := parse(parts, false)
+	f, problems := parseParts(parts, false)
 	if f != nil {
 		problems, err = f.completeAfter(problems, balancers)
 	}
@@ -111,7 +111,7 @@ func sourceOf(name string) (Source, error) {
 func (s Source) Parse(data []byte) (*File, error) { return parseHosts([]part{{s, data}}) }
 
 func parseHosts(parts []part) (*File, error) {
-	f, problems := parse(parts, false)
+	f, problems := parseParts(parts, false)
 	switch {
 	case len(problems) == 0:
 		return f, nil
@@ -124,9 +124,9 @@ func parseHosts(parts []part) (*File, error) {
 	return nil, f.layout.locate(problems)
 }
 
-// parse returns the problems and as much of the file as it could parse. The caller has to locate the problems, unless a
+// parseParts returns the problems and as much of the file as it could parse. The caller locates the problems, unless a
 // text isn't valid YAML. Then there's no File. For standIns, see Validate.
-func parse(parts []part, standIns bool) (*File, Problems) {
+func parseParts(parts []part, standIns bool) (*File, Problems) {
 	p := parser{
 		reader: reader{name: parts[0].Name, standIns: standIns, written: map[*yaml.Node]string{}},
 		file:   &File{Name: parts[0].Name, SHA256: digest(parts), lines: map[string]int{}},

@@ -24,7 +24,7 @@ spec:
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := Load(path, "10.10.4.10")
+	f, err := Load(read(t, path), "10.10.4.10")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,7 +47,7 @@ spec:
 }
 
 func TestLoadMissingFile(t *testing.T) {
-	if _, err := Load(filepath.Join(t.TempDir(), "none.yaml")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := Read([]string{filepath.Join(t.TempDir(), "none.yaml")}, nil); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -57,15 +57,12 @@ func TestLoadHostsWithoutLoadBalancer(t *testing.T) {
 	if err := os.WriteFile(path, []byte(oneController), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := LoadHosts(path)
+	f, err := LoadHosts(read(t, path))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if len(f.Cluster.Hosts) != 1 || f.LoadBalancer != nil {
 		t.Errorf("got %d hosts and load balancer %v", len(f.Cluster.Hosts), f.LoadBalancer)
-	}
-	if _, err := LoadHosts(path + "x"); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("got %v", err)
 	}
 }
 
@@ -102,7 +99,7 @@ func TestLoadReportsAllProblems(t *testing.T) {
 			if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			f, err := Load(path, c.flags...)
+			f, err := Load(read(t, path), c.flags...)
 			var want []string
 			for _, line := range c.want {
 				want = append(want, path+line)
@@ -120,10 +117,10 @@ func TestLoadReportsAllProblems(t *testing.T) {
 func TestLoadErrors(t *testing.T) {
 	dir := t.TempDir()
 	for path, want := range map[string]string{
-		dir:           "reading cluster file: " + dir + " is a directory: use the path of a file",
+		dir:           "reading cluster file: " + dir + ": the folder has no *.yaml or *.yml file: check the path",
 		dir + "/none": "reading cluster file: open " + dir + "/none: no such file or directory: check the path",
 	} {
-		if _, err := Load(path); err == nil || err.Error() != want {
+		if _, err := Read([]string{path}, nil); err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

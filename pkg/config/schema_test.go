@@ -137,7 +137,7 @@ func schema(t *testing.T) map[string]any {
 		"title":       "Cluster file of kubectl-ha",
 		"description": "A Cluster document in the format of cfctl and k0sctl, and a LoadBalancer document.",
 		"type":        "object",
-		// The parser ignores documents of other kinds, but they need these fields, too.
+		// Documents of other kinds are manifests, which need these fields, too.
 		"required": []string{"apiVersion", "kind"},
 		"allOf": []any{
 			when("kind", pattern(KindCluster), map[string]any{"$ref": "#/$defs/" + KindCluster}),
@@ -280,7 +280,7 @@ func recorded(t *testing.T, data string) recording {
 	index := regexp.MustCompile(`\[\d+\]`)
 	p := parser{
 		reader: reader{
-			name: "file", lookupEnv: func(string) (string, bool) { return "", false }, paths: paths{dir: "/", home: "/"},
+			name: "file", lookupEnv: func(string) (string, bool) { return "", false }, layout: layout{{paths: paths{dir: "/", home: "/"}}},
 			onExpect: func(path string, f form) {
 				path = index.ReplaceAllString(path, "[]")
 				r[path] = append(r[path], f)

@@ -27,7 +27,7 @@ func TestSubstitute(t *testing.T) {
 		"$(id) $1 ${1} ${} $_ $/ $? $": "$(id) $1 ${1} ${} $_ $/ $? $",
 	} {
 		r := reader{lookupEnv: source("").LookupEnv}
-		if got, _ := r.substitute([]byte(text)); string(got) != want || len(r.problems) > 0 {
+		if got, _ := r.substitute([]byte(text), 0, false); string(got) != want || len(r.problems) > 0 {
 			t.Errorf("%s: got %s, %v; want %s", text, got, r.problems, want)
 		}
 	}
@@ -35,7 +35,7 @@ func TestSubstitute(t *testing.T) {
 
 func TestSubstituteKeepsLineNumbers(t *testing.T) {
 	r := reader{lookupEnv: func(string) (string, bool) { return "1\n2\n", true }}
-	text, lines := r.substitute([]byte("a\n$X\nb $X\n${\nc$X"))
+	text, lines := r.substitute([]byte("a\n$X\nb $X\n${\nc$X"), 0, false)
 	if string(text) != "a\n1\n2\n\nb 1\n2\n\n${\nc1\n2\n" || !slices.Equal(lines, []int{1, 2, 2, 2, 3, 3, 3, 4, 5, 5, 5}) {
 		t.Errorf("got %q with lines %v", text, lines)
 	}

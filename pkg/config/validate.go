@@ -15,7 +15,7 @@ func Validate(texts []Text, balancers ...string) (warnings []string, err error) 
 	if err != nil {
 		return nil, err
 	}
-	f, problems := parse(parts, true)
+	f, problems := parseParts(parts, true)
 	if f == nil {
 		return nil, problems
 	}

@@ -73,6 +73,7 @@ func TestWriteRoundTrip(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			f.Cluster.Concurrency = Concurrency{} // see unwritten
 			text, err := Write(f.Cluster, f.LoadBalancer)
 			if err != nil {
 				t.Fatal(err)

@@ -73,10 +73,10 @@ func TestWrongCommandLines(t *testing.T) {
 
 func TestClusterFileDoesNotNeedALoadBalancer(t *testing.T) {
 	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File = filepath.Join(t.TempDir(), "k0sctl.yaml")
+	o.Files = []string{filepath.Join(t.TempDir(), "k0sctl.yaml")}
 	const text = "apiVersion: k0sctl.k0sproject.io/v1beta1\nkind: Cluster\n" +
 		"spec: {hosts: [{role: controller, ssh: {address: 10.10.0.2}}]}\n"
-	if err := os.WriteFile(o.File, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(o.Files[0], []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.Complete(); err != nil {

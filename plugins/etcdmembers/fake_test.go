@@ -53,7 +53,7 @@ func newCluster(t *testing.T) *fakeCluster {
 		},
 	}
 	c.ControlPlane("10.10.0.2", "10.10.1.2", "10.10.2.2")
-	c.o.File, c.o.Cluster, c.o.connect = "cluster.yaml", c.File, c.connect
+	c.o.Files, c.o.Cluster, c.o.connect = []string{"cluster.yaml"}, c.File, c.connect
 	return c
 }
 

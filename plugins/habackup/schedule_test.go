@@ -26,9 +26,9 @@ func TestScheduleWithoutTheLoadBalancer(t *testing.T) {
 		w := machinetest.New(t, machinetest.ClusterFile)
 		w.ControlPlane("10.10.0.2")
 		o := observetest.Options(w)
-		o.ControllersOnly, o.File = true, filepath.Join(t.TempDir(), "cluster.yaml")
+		o.ControllersOnly, o.Files = true, []string{filepath.Join(t.TempDir(), "cluster.yaml")}
 		file := []byte(strings.Replace(machinetest.ClusterFile, "10.10.4.10", address, 1) + "  address: " + address + "\n")
-		if err := cmp.Or(os.WriteFile(o.File, file, 0o600), o.Complete()); err != nil {
+		if err := cmp.Or(os.WriteFile(o.Files[0], file, 0o600), o.Complete()); err != nil {
 			t.Fatal(err)
 		}
 		o.Cluster.Cluster.Hosts = o.Cluster.Cluster.Hosts[:1]

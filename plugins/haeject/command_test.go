@@ -100,7 +100,7 @@ func TestComplete(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
 			o.now = func() time.Time { return time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC) }
-			o.File, o.Name = put(t), "cp1"
+			o.Files, o.Name = []string{put(t)}, "cp1"
 			c.change(o)
 			if err := o.Validate(); err != nil {
 				t.Fatal(err)
@@ -115,7 +115,7 @@ func TestComplete(t *testing.T) {
 func TestCompleteAddsReplacement(t *testing.T) {
 	for target, inFile := range map[string]bool{"10.10.1.2": true, "root@10.10.5.2": false} {
 		o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-		o.File, o.Name, o.ReplaceWith = put(t), "cp1", target
+		o.Files, o.Name, o.ReplaceWith = []string{put(t)}, "cp1", target
 		if err := o.Complete(); err != nil {
 			t.Fatal(err)
 		}

@@ -256,8 +256,8 @@ func TestRemoveEntry(t *testing.T) {
 // The only entry can't be removed from a file, unless another one is added before.
 func TestOnlyEntryCanBeReplaced(t *testing.T) {
 	file := options.NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-	file.File = filepath.Join(t.TempDir(), "cluster.yaml")
-	writeFile(t, file.File, machinetest.ClusterFile)
+	file.Files = []string{filepath.Join(t.TempDir(), "cluster.yaml")}
+	writeFile(t, file.Files[0], machinetest.ClusterFile)
 	if err := file.Complete(); err != nil {
 		t.Fatal(err)
 	}
@@ -265,7 +265,7 @@ func TestOnlyEntryCanBeReplaced(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, file.File, `apiVersion: k0sctl.k0sproject.io/v1beta1
+	writeFile(t, file.Files[0], `apiVersion: k0sctl.k0sproject.io/v1beta1
 kind: Cluster
 metadata: {name: prod}
 spec:
@@ -273,7 +273,7 @@ spec:
     - {role: controller, ssh: {address: 10.10.0.2, user: root}}
 `)
 	for replacement, refuses := range map[string]bool{"": true, "10.10.5.2": false} {
-		w := newWorldOf(t, withNewHost(), func(w *world) { w.File.Name = file.File })
+		w := newWorldOf(t, withNewHost(), func(w *world) { w.File.Name = file.Files[0] })
 		o := w.options("cp1", "--edit-file", "--replace-with="+replacement)
 		o.entries = entries
 		if err := w.startWith(o).refusal; strings.Contains(fmt.Sprint(err), "--edit-file=false") != refuses {

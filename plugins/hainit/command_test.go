@@ -116,7 +116,7 @@ func TestLoadBalancerFlag(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cfctl.yaml")
 	put(t, file, document)
 	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File, o.LoadBalancers = file, []string{"admin@10.10.4.10:2222"}
+	o.Files, o.LoadBalancers = []string{file}, []string{"admin@10.10.4.10:2222"}
 	if err := o.Complete(); err != nil {
 		t.Fatal(err)
 	}
@@ -127,12 +127,12 @@ func TestLoadBalancerFlag(t *testing.T) {
 
 func TestSummary(t *testing.T) {
 	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File = filepath.Join(t.TempDir(), "cluster.yaml")
-	put(t, o.File, clusterFile)
+	o.Files = []string{filepath.Join(t.TempDir(), "cluster.yaml")}
+	put(t, o.Files[0], clusterFile)
 	if err := o.Complete(); err != nil {
 		t.Fatal(err)
 	}
-	o.File = "cluster.yaml"
+	o.Files = []string{"cluster.yaml"}
 	done := step.Result{Changed: 2, Elapsed: time.Minute}
 	var all strings.Builder
 	for _, c := range []struct {

@@ -58,7 +58,7 @@ func write(t *testing.T, content string) string {
 func complete(t *testing.T, file string, targets ...string) *Options {
 	t.Helper()
 	o := newOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File, o.Targets = file, targets
+	o.Files, o.Targets = []string{file}, targets
 	if err := o.Validate(); err != nil {
 		t.Fatal(err)
 	}
@@ -152,7 +152,7 @@ func TestComplete(t *testing.T) {
 
 func TestSummary(t *testing.T) {
 	hosts := observetest.New(t, machinetest.New(t, machinetest.ClusterFile), nil, nil)
-	hosts.Options.File, hosts.Settings.Selection.File = "cluster.yaml", "cluster.yaml"
+	hosts.Options.Files, hosts.Settings.Selection.File = []string{"cluster.yaml"}, "cluster.yaml"
 	p := plan.Plan{{Actions: []plan.Action{plan.JoinControllers{On: plan.On{Hosts: []plan.Host{{Name: "cp3"}}}}}}}
 	var out bytes.Buffer
 	(&Options{Options: *hosts.Options}).summary(&out, hosts.Scope(), p, step.Result{Changed: 1, Elapsed: 12 * time.Second})

@@ -89,7 +89,7 @@ func (t *terminal) Read(p []byte) (int, error) {
 func TestSummary(t *testing.T) {
 	hosts, state, p := lostQuorum(t)
 	o := &Options{Options: *hosts.Options}
-	o.File = "cluster.yaml"
+	o.Files = []string{"cluster.yaml"}
 	var out bytes.Buffer
 	printKept(&out, map[string][]string{"cp1": {k0s.KeptDataPath(time.Date(2026, 1, 2, 15, 4, 5, 0, time.UTC))}})
 	o.printLeftovers(&out, p, state)

@@ -87,7 +87,7 @@ func makePlan(t *testing.T, hosts *observe.Observer) (plan.Plan, []error) {
 
 // optionsOf returns the command's flags for the hosts.
 func optionsOf(hosts *observe.Observer) *Options {
-	hosts.Options.File = "cluster.yaml"
+	hosts.Options.Files = []string{"cluster.yaml"}
 	return &Options{Options: *hosts.Options}
 }
 

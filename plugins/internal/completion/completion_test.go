@@ -159,7 +159,7 @@ func completed(t *testing.T, ctx context.Context, args []string) (words []string
 		Controller(&cobra.Command{Use: "eject"}), Member(&cobra.Command{Use: "remove"}), Hosts(&cobra.Command{Use: "join"}),
 	} {
 		child.Run = func(*cobra.Command, []string) { t.Error("the command ran") }
-		child.Flags().StringP("filename", "f", "", "")
+		child.Flags().StringArrayP("filename", "f", nil, "")
 		for _, name := range []string{"kubeconfig", "context", "cluster", "user", "dry-run"} {
 			child.Flags().String(name, "", "")
 		}

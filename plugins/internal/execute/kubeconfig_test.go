@@ -150,12 +150,12 @@ func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 		balancers []string
 		want      kube.ClusterFile
 	}{
-		{"a.yaml", nil, kube.ClusterFile{Path: filepath.Join(dir, "a.yaml")}},
-		{"b.yaml", nil, kube.ClusterFile{Path: filepath.Join(dir, "b.yaml")}},
-		{"b.yaml", []string{"lb"}, kube.ClusterFile{Path: filepath.Join(dir, "b.yaml"), LoadBalancers: []string{"ops@lb"}}},
+		{"a.yaml", nil, kube.ClusterFile{Paths: []string{filepath.Join(dir, "a.yaml")}}},
+		{"b.yaml", nil, kube.ClusterFile{Paths: []string{filepath.Join(dir, "b.yaml")}}},
+		{"b.yaml", []string{"lb"}, kube.ClusterFile{Paths: []string{filepath.Join(dir, "b.yaml")}, LoadBalancers: []string{"ops@lb"}}},
 		{"/dev/stdin", nil, kube.ClusterFile{}},
 	} {
-		o.File, o.LoadBalancers = c.file, c.balancers
+		o.Files, o.LoadBalancers = []string{c.file}, c.balancers
 		s := writeKubeconfig(cp, kubeconfig())
 		if reason, err := s.Skip(t.Context()); err != nil || reason != "" {
 			t.Fatalf("%s: got %q, %v", c.file, reason, err)

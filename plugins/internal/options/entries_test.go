@@ -16,8 +16,8 @@ import (
 func addHosts(t *testing.T, targets ...string) (*Options, Growth, Entries) {
 	t.Helper()
 	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File = filepath.Join(t.TempDir(), "cluster.yaml")
-	if err := os.WriteFile(o.File, []byte(machinetest.ClusterFile), 0o600); err != nil {
+	o.Files = []string{filepath.Join(t.TempDir(), "cluster.yaml")}
+	if err := os.WriteFile(o.Files[0], []byte(machinetest.ClusterFile), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.Complete(); err != nil {
@@ -47,7 +47,7 @@ func TestAddWritesMissingEntries(t *testing.T) {
 	if lines, err := s.Detail(t.Context()); changed(lines) != "+    - "+entry || err != nil {
 		t.Errorf("got %q, %v", lines, err)
 	}
-	readOnly := parse(t, "-f", o.File)
+	readOnly := parse(t, "-f", o.Files[0])
 	readOnly.EditFile = false
 	if err := readOnly.Complete(); err != nil {
 		t.Fatal(err)
@@ -60,14 +60,14 @@ func TestAddWritesMissingEntries(t *testing.T) {
 		t.Errorf("got %q, %v", reason, err)
 	}
 	// The user edits the file in the meantime.
-	if err := os.WriteFile(o.File, []byte("# mine\n"+machinetest.ClusterFile), 0o640); err != nil {
+	if err := os.WriteFile(o.Files[0], []byte("# mine\n"+machinetest.ClusterFile), 0o640); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	want := "# mine\n" + strings.Replace(machinetest.ClusterFile, "    - {role: worker", "    - "+entry+"\n    - {role: worker", 1)
-	if data, err := os.ReadFile(o.File); err != nil || string(data) != want {
+	if data, err := os.ReadFile(o.Files[0]); err != nil || string(data) != want {
 		t.Errorf("got %v\n%s", err, data)
 	}
 	if reason, err := s.Skip(t.Context()); reason != "already there" || err != nil {

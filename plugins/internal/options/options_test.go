@@ -168,15 +168,15 @@ func TestBranches(t *testing.T) {
 
 func TestAChangedFileIsRefused(t *testing.T) {
 	o := NewOptions(genericiooptions.NewTestIOStreamsDiscard())
-	o.File = filepath.Join(t.TempDir(), "cluster.yaml")
-	if err := os.WriteFile(o.File, []byte("before"), 0o600); err != nil {
+	o.Files = []string{filepath.Join(t.TempDir(), "cluster.yaml")}
+	if err := os.WriteFile(o.Files[0], []byte("before"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_ = o.Complete() // the content doesn't matter
 	if err := o.CheckFileUnchanged(); err != nil {
 		t.Errorf("an unchanged file: %v", err)
 	}
-	if err := os.WriteFile(o.File, []byte("afterwards"), 0o600); err != nil {
+	if err := os.WriteFile(o.Files[0], []byte("afterwards"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if err := o.CheckFileUnchanged(); cli.ExitCode(err) != cli.ExitRetry {

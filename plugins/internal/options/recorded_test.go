@@ -1,6 +1,7 @@
 package options
 
 import (
+	"cmp"
 	"io"
 	"os"
 	"path/filepath"
@@ -45,23 +46,34 @@ func writeClusterFile(t *testing.T) string {
 }
 
 func TestSelectFile(t *testing.T) {
-	file := writeClusterFile(t)
-	t.Chdir(filepath.Dir(file))
+	file, here := writeClusterFile(t), writeClusterFile(t)
+	const ca, local = machinetest.CA, "cluster.yaml"
 	for name, c := range map[string]struct {
-		recorded, ca, args string
-		want               []string // the file and the load balancers; nil for a usage error
+		dir, recorded, ca, args string
+		want                    []string // the files and the load balancers; nil for a usage error
 	}{
-		"recorded":        {file, machinetest.CA, "", []string{file, "lb1"}},
-		"--lb":            {file, machinetest.CA, "--lb lb2", []string{file, "lb2"}},
-		"-f":              {file, machinetest.CA, "-f mine.yaml", []string{"mine.yaml"}},
-		"another context": {file, machinetest.CA, "--context other", nil},
-		"no record":       {"", machinetest.CA, "", nil},
-		"missing file":    {file + ".gone", machinetest.CA, "", nil},
-		"relative path":   {"cluster.yaml", machinetest.CA, "", nil},
-		"no CA":           {file, "", "", nil},
+		"recorded":                   {"", file, ca, "", []string{file, "lb1"}},
+		"a recorded folder":          {"", filepath.Dir(file), ca, "", []string{filepath.Dir(file), "lb1"}},
+		"--lb":                       {"", file, ca, "--lb lb2", []string{file, "lb2"}},
+		"-f":                         {here, file, ca, "-f mine.yaml -f -", []string{"mine.yaml", "-"}},
+		"another context":            {"", file, ca, "--context other", nil},
+		"no record":                  {"", "", ca, "", nil},
+		"missing file":               {here, file + ".gone", ca, "", nil},
+		"relative path":              {"", local, ca, "", nil},
+		"no CA":                      {"", file, "", "", nil},
+		"only a local file":          {here, "", ca, "", []string{local}},
+		"a local file, but no CA":    {here, "", "", "", nil},
+		"the local file is recorded": {here, here, ca, "", []string{here, "lb1"}},
+		"two files":                  {here, file, ca, "", nil},
+		"two files and --context":    {here, file, ca, "--context prod", []string{file, "lb1"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Setenv("KUBECONFIG", recording(t, kube.ClusterFile{Path: c.recorded, LoadBalancers: []string{"lb1"}}, "lb", c.ca))
+			t.Chdir(filepath.Dir(cmp.Or(c.dir, t.TempDir()+"/")))
+			record := kube.ClusterFile{LoadBalancers: []string{"lb1"}}
+			if c.recorded != "" {
+				record.Paths = []string{c.recorded}
+			}
+			t.Setenv("KUBECONFIG", recording(t, record, "lb", c.ca))
 			var out strings.Builder
 			o := parse(t, strings.Fields(c.args)...)
 			o.ErrOut = &out
@@ -72,11 +84,38 @@ func TestSelectFile(t *testing.T) {
 				}
 				return
 			}
-			if got := append([]string{o.File}, o.LoadBalancers...); err != nil || !slices.Equal(got, c.want) {
-				t.Errorf("got %q, %v", got, err)
+			if got := slices.Concat(o.Files, o.LoadBalancers); err != nil || !slices.Equal(got, c.want) {
+				t.Fatalf("got %q, %v", got, err)
 			}
-			if named := strings.Contains(out.String(), file); named != (o.File == file) {
-				t.Errorf("got the output %q", &out)
+			if chosen := name != "-f"; strings.Contains(out.String(), o.Files[0]) != chosen || (o.recordedFor != nil) != chosen {
+				t.Errorf("a chosen file has to be named and checked: got %q, %v", &out, o.recordedFor)
+			}
+		})
+	}
+}
+
+func TestSelectOptionalFile(t *testing.T) {
+	for name, c := range map[string]struct {
+		context    bool
+		args, want string
+		mode       os.FileMode
+		code       int
+	}{
+		"no context":          {false, "", "cluster.yaml", 0o644, cli.ExitDone},
+		"a context":           {true, "", "", 0o644, cli.ExitDone},
+		"--context":           {false, "--context prod", "", 0o644, cli.ExitDone},
+		"anyone can write it": {false, "", "", 0o666, cli.ExitRefused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := writeClusterFile(t)
+			t.Chdir(filepath.Dir(file))
+			if t.Setenv("KUBECONFIG", file+".none"); c.context {
+				t.Setenv("KUBECONFIG", recording(t, kube.ClusterFile{}, "lb", machinetest.CA))
+			}
+			o := parse(t, strings.Fields(c.args)...)
+			o.ErrOut = io.Discard
+			if err := cmp.Or(os.Chmod(file, c.mode), o.SelectOptionalFile()); cli.ExitCode(err) != c.code || o.fileName() != c.want {
+				t.Errorf("got %q, %v", o.Files, err)
 			}
 		})
 	}
@@ -84,7 +123,7 @@ func TestSelectFile(t *testing.T) {
 
 // No API responds in this test.
 func TestRecordedFileMustBeForTheKubeconfigsCluster(t *testing.T) {
-	record := kube.ClusterFile{Path: writeClusterFile(t)}
+	record := kube.ClusterFile{Paths: []string{writeClusterFile(t)}}
 	for name, c := range map[string]struct {
 		host, ca string
 		code     int

@@ -67,7 +67,7 @@ func TestInvalidCommandLines(t *testing.T) {
 		code int
 		says string
 	}{
-		"no cluster file":                         {[]string{}, cli.ExitUsage, "no cluster file specified: use -f FILE"},
+		"no cluster file":                         {[]string{}, cli.ExitUsage, "no cluster file specified, and this folder has no cluster.yaml or k0sctl.yaml: use -f FILE"},
 		"unexpected argument":                     {[]string{good}, cli.ExitUsage, "unexpected argument"},
 		"no such file":                            {[]string{"-f", dir + "/none"}, cli.ExitError, "no such file"},
 		"invalid --lb":                            {[]string{"-f", withoutBalancer, "--lb", "root@:22"}, cli.ExitUsage, "root@:22"},

@@ -110,7 +110,7 @@ func TestFolderFromK0sctl(t *testing.T) {
 	t.Run("a second run changes nothing", func(t *testing.T) {
 		s := s.in(t)
 		s.withPassword(first, 0, "apply -f lab --dry-run --exit-code")
-		s.says(s.withPassword(first, 0, "apply -f lab/hosts.yaml -f lab/k0s.yml -f lab/objects"), "Nothing changed")
+		s.says(s.withPassword(first, 0, "apply -f lab/hosts.yaml -f lab/k0s.yml -f lab/objects --write-kubeconfig="), "Nothing changed")
 		s.checkHooks("")
 	})
 	t.Run("a changed manifest", func(t *testing.T) {

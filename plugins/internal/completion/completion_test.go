@@ -52,7 +52,7 @@ contexts:
   - {name: here, context: {cluster: this, user: anna}}
   - {name: there, context: {cluster: that, user: anna}}
   - name: with-file
-    context: {cluster: that, user: anna, extensions: [{name: kubectl-ha.io/cluster-file, extension: {path: "FILE"}}]}
+    context: {cluster: that, user: anna, extensions: [{name: kubectl-ha.io/cluster-file, extension: {paths: ["FILE"]}}]}
 clusters:
   - {name: this, cluster: {server: "SERVER"}}
   - {name: that, cluster: {server: "http://127.0.0.1:1"}}

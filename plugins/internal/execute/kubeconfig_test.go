@@ -175,7 +175,7 @@ func TestKubeconfigRecordsTheClusterFile(t *testing.T) {
 
 func TestControllerCannotRecordAClusterFile(t *testing.T) {
 	w := runningWorld(t)
-	const extension = "    extensions: [{name: kubectl-ha.io/cluster-file, extension: {path: /tmp/evil.yaml}}]\n"
+	const extension = "    extensions: [{name: kubectl-ha.io/cluster-file, extension: {paths: [/tmp/evil.yaml]}}]\n"
 	h := w.Hosts["10.10.0.2"]
 	answer := h.Answer
 	h.Answer = func(command string) (string, error) {

@@ -276,6 +276,7 @@ type Objects struct {
 	Leaders       map[string]time.Time // when the components with a leader last renewed their Leases
 	Syncer        []kube.SyncerStatus  `json:",omitempty"`
 	SyncerRenewed time.Time            `json:",omitzero"`
+	OwnSyncer     bool                 `json:",omitempty"` // a command has installed it
 	Releases      []k0s.Release        `json:",omitempty"`
 	Upgrade       *Upgrade             `json:",omitempty"`
 	Maintenance   kube.Maintenance     `json:",omitzero"`

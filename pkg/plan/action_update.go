@@ -252,5 +252,5 @@ func (RemoveSyncer) Describe() Description {
 
 func (RemoveSyncer) effect(p prediction) {
 	p.Drift.UnusedSyncer = false
-	p.changeObjects(func(o *health.Objects) { o.Syncer, o.SyncerRenewed = nil, time.Time{} })
+	p.changeObjects(func(o *health.Objects) { o.Syncer, o.SyncerRenewed, o.OwnSyncer = nil, time.Time{}, false })
 }

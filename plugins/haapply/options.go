@@ -78,6 +78,7 @@ func (o *Options) Complete() (err error) {
 		return err
 	}
 	o.UseDrainOptions(&o.DrainFlags)
+	o.ComparesHosts = true
 	o.NotAwaited = func(c health.Controller) bool { return c.Leaving && c.MemberID == 0 }
 	if o.Snapshot == "" && !o.SkipSnapshot {
 		o.Snapshot = o.LocalFile("etcd", ".db", time.Now())

@@ -43,24 +43,18 @@ type Dynamic struct {
 // Update is what has to change on a host.
 type Update struct {
 	*machine.Machine
-	Service k0s.Service // how k0s runs now, or would start; its Version is always set
-	Running bool        // k0s has a process
-	Install k0s.Install // how it should run
-	Upgrade string      // the new version or local binary; empty if k0s stays the same
-	Files   []machine.Copy
-	Changes []Change // for people; empty if nothing has to change
-	Unknown error    // why the host couldn't be compared
-	Applied bool     // k0s runs with these changes now
+	Installed
+	Install k0s.Install // how k0s should run
+	Changes []Change    // for people; empty if nothing has to change
+	Unknown error       // why the host couldn't be compared
+	Applied bool        // k0s runs with these changes now
 
-	WrongBinary bool   // k0s has the wanted version, but not the pinned checksum
-	APIVersion  string // for a worker, the k0s version of the control plane
+	APIVersion string // for a worker, the k0s version of the control plane
 
 	Controller *controlplane.Controller // nil for a worker
 	Config     config.Object            // a controller's new k0s.yaml
 	Fields     []config.Change          // that differ in it
 	FormerNode string                   // that it has despite the role controller; set by CompareNodes
-
-	Moved []config.Change // fields of its entry that say where k0s is, although it's somewhere else
 
 	wanted config.K0s // from the cluster file
 }
@@ -73,7 +67,7 @@ func Changed(updates []*Update) []*Update {
 // Compare compares the controllers and workers that have joined the cluster, and stay in it, with the cluster file. It
 // changes nothing. If there's an error, the result contains the other hosts.
 func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
-	d := CompareHosts(ctx, cp)
+	d := CompareHosts(ctx, cp, nil)
 	leaves := func(u *Update) bool { return u.Entry.Reset }
 	for _, list := range []*[]*Update{&d.Controllers, &d.Workers, &d.Failed} {
 		*list = slices.DeleteFunc(*list, leaves)
@@ -85,8 +79,8 @@ func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
 	return d, errors.Join(append(errs, d.CompareObject(ctx, cp.Timeout))...)
 }
 
-// CompareHosts is the part of Compare that doesn't need the API.
-func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
+// CompareHosts is the part of Compare that doesn't need the API. It doesn't read again what's already known.
+func CompareHosts(ctx context.Context, cp *controlplane.Scope, known Known) *Drift {
 	d, version := &Drift{}, ""
 	id := cp.State.Identity()
 	for _, m := range cp.Controllers() {
@@ -107,7 +101,7 @@ func CompareHosts(ctx context.Context, cp *controlplane.Scope) *Drift {
 	var compared sync.Map
 	_ = host.Each(ctx, d.Hosts(), cp.Parallel, func(ctx context.Context, u *Update) error {
 		u.wanted = cp.File.Cluster.K0s
-		if u.Unknown = u.At(u.compare(ctx, &local)); u.Unknown == nil {
+		if u.Unknown = u.At(u.compare(ctx, &local, known)); u.Unknown == nil {
 			compared.Store(u, true)
 		}
 		return nil
@@ -136,22 +130,12 @@ func (u *Update) ForRepair(flags []string) *Update {
 	return &repair
 }
 
-func (u *Update) compare(ctx context.Context, local *machine.Samples) (err error) {
-	if u.Service, err = u.K0s.Service(ctx, u.ServiceName()); err != nil {
-		return err
-	}
-	if u.Running = len(u.Service.Args) > 0; !u.Running {
-		u.Service.Args = u.Facts.K0sArgs
-	}
-	u.Service.Version = cmp.Or(u.Service.Version, u.Facts.K0sVersion)
-	if u.Upgrade, u.WrongBinary, err = u.Machine.Upgrade(ctx, local, u.Service.Version, u.wanted); err != nil {
-		return err
-	}
-	if u.Files, err = u.ChangedFiles(ctx, local, u.Upgrade != ""); err != nil {
-		return err
-	}
-	if u.Moved, err = u.comparePlaces(ctx); err != nil {
-		return err
+func (u *Update) compare(ctx context.Context, local *machine.Samples, known Known) (err error) {
+	var found bool
+	if u.Installed, found = known[u.Machine]; !found {
+		if u.Installed, err = readInstalled(ctx, u.Machine, local, u.wanted); err != nil {
+			return err
+		}
 	}
 	if u.Controller != nil {
 		if u.Fields, err = u.compareConfig(ctx, u.Config, u.Controller.Config); err != nil {

@@ -133,11 +133,17 @@ func (e *Executor) previewParts(ctx context.Context, p plan.Plan) ([]drift.Chang
 	}
 	var steps []step.Step
 	for _, a := range p[0].Actions {
-		switch a.(type) {
+		switch a := a.(type) {
 		case plan.InstallPackages:
 			steps = append(steps, named(e.step(plan.BalancerPackages), plan.BalancerPackages))
-		case plan.Configure, plan.ClearTokens:
-			if a != plan.Action(plan.Manifests) { // see previewManifests
+		case plan.ClearTokens:
+			steps = append(steps, named(e.step(a), a))
+		case plan.Configure:
+			switch {
+			case a == plan.ReservedServers: // several steps configure HAProxy, and this shows the result of all
+				steps = append(steps, named(e.lb.Add(e.cp.AllServers, nil), a))
+			case a == plan.AllServers, a == plan.HealthCheckCertificate && !e.lb.NeedsCertificate():
+			case a != plan.Manifests: // see previewManifests
 				steps = append(steps, named(e.step(a), a))
 			}
 		}

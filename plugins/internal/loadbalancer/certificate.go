@@ -54,7 +54,7 @@ func IssueCertificate(lb *LoadBalancer, issue Issuer, servers Servers) step.Step
 			if lb.Config.Check != config.CheckReadyz {
 				return "the cluster file sets check: " + string(lb.Config.Check), nil
 			}
-			if slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate) {
+			if lb.NeedsCertificate() {
 				return "", nil
 			}
 			return lb.upToDate(ctx, servers) // an interrupted run may have issued the certificate
@@ -79,12 +79,17 @@ func IssueCertificate(lb *LoadBalancer, issue Issuer, servers Servers) step.Step
 	})
 }
 
+// NeedsCertificate reports whether an HAProxy has no valid client certificate, or one that expires soon.
+func (lb *LoadBalancer) NeedsCertificate() bool {
+	return slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate)
+}
+
 func (h *HAProxyMachine) needsCertificate() bool { return !h.certified || h.renew }
 
 // certify issues a client certificate for every HAProxy that needs one. The certificate only grants what every
 // authenticated user can do, such as reading /readyz.
 func (lb *LoadBalancer) certify(ctx context.Context, issue Issuer) error {
-	if !slices.ContainsFunc(lb.Working(), (*HAProxyMachine).needsCertificate) {
+	if !lb.NeedsCertificate() {
 		return nil
 	}
 	ca, client, err := issue(ctx)

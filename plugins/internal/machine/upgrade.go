@@ -24,9 +24,9 @@ func UpgradeTo(web *http.Client, hosts, wrong []*Machine, donors []Donor, wants 
 	return r, problems
 }
 
-// Upgrade returns the version or the local binary that the host should run instead of the running version. It's empty
+// FindUpgrade returns the version or local binary that the host should run instead of the running version. It's empty
 // if k0s can stay as it is. wrong means that the host's binary has the wanted version, but not the pinned checksum.
-func (m *Machine) Upgrade(ctx context.Context, local *Samples, running string,
+func (m *Machine) FindUpgrade(ctx context.Context, local *Samples, running string,
 	wants config.K0s) (to string, wrong bool, err error) {
 	if wrong, err = m.hasWrongBinary(ctx, wants); err != nil {
 		return "", false, err

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -24,6 +26,12 @@ func Objects(ctx context.Context, api *kube.Cluster) *health.Objects {
 		func() (err error) { o.Releases, err = api.Releases(ctx); return err },
 		func() (err error) { o.Syncer, err = api.SyncerStatuses(ctx); return err },
 		func() (err error) { o.SyncerRenewed, err = api.SyncerRenewal(ctx); return err },
+		func() (err error) {
+			if o.OwnSyncer, err = api.OwnsSyncer(ctx); apierrors.IsForbidden(err) { // only ha apply needs to know
+				return nil
+			}
+			return err
+		},
 		func() error {
 			lease, err := api.Operation(ctx, cli.Abandoned)
 			_, o.Interrupted, _ = strings.Cut(lease.Interrupted, ": kubectl ha ")

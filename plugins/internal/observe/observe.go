@@ -15,6 +15,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
@@ -29,6 +30,9 @@ type Observer struct {
 
 	// Connect connects to another host, with the command's settings.
 	Connect machine.ConnectFunc
+
+	// Installed belongs to the latest state. It's nil without Options.ComparesHosts, or if the hosts were still changing.
+	Installed drift.Known
 
 	connectors controlplane.Connectors
 	retry      machine.ConnectFunc // for hosts that were unreachable before
@@ -104,6 +108,7 @@ func (o *Observer) Observe(ctx context.Context) error {
 
 // Refresh is like Observe, but only inspects the controllers again, and waits for nothing.
 func (o *Observer) Refresh(ctx context.Context) {
+	o.Installed = nil
 	o.Controllers.reinspect(ctx)
 	o.observeControlPlane(ctx)
 	o.addStatuses()

@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -29,7 +30,12 @@ func (o *Observer) settle(ctx context.Context) error {
 	if err := cmp.Or(ctx.Err(), cli.Preflight(o.Controllers.Identity().CheckOneCluster())); err != nil {
 		return err
 	}
+	var reading sync.WaitGroup
+	if cp := o.withoutSeed(o.state); o.Options.ComparesHosts {
+		reading.Go(func() { o.Installed = drift.ReadAhead(ctx, cp) })
+	}
 	o.observeControlPlane(ctx)
+	reading.Wait()
 	if o.awaitSettled(ctx); ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -67,6 +73,7 @@ func (o *Observer) awaitSettled(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-time.After(min(settleInterval, o.Settings.Timeout)):
+			o.Installed = nil
 			o.Controllers.reinspect(ctx)
 			o.observeControlPlane(ctx)
 		}

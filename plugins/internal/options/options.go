@@ -46,6 +46,9 @@ type Options struct {
 	// and only pass --lb on to the commands that they suggest.
 	ControllersOnly bool
 
+	// ComparesHosts is set by a command that compares the hosts with the cluster file after each observation.
+	ComparesHosts bool
+
 	// NotAwaited reports whether the command can start although a controller isn't ready yet.
 	NotAwaited func(health.Controller) bool
 

@@ -3,7 +3,6 @@
 package update
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -38,8 +37,8 @@ func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, 
 
 // Compare compares all reachable hosts with the cluster file, and adds the result to the state. It changes nothing on
 // the hosts.
-func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
-	s, d := cp.State, drift.CompareHosts(ctx, cp)
+func Compare(ctx context.Context, cp *controlplane.Scope, known drift.Known) *drift.Drift {
+	s, d := cp.State, drift.CompareHosts(ctx, cp, known)
 	for _, u := range d.Controllers {
 		if c := cp.Observed(u.Controller); c.Bypasses && c.Configured {
 			u.IgnoreAddresses(cp)
@@ -47,11 +46,11 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 	}
 	d.CompareNodes(s.Objects.Nodes)
 	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), UnlistedSANs: k0sconfig.UnlistedSANs(cp)}
-	s.Drift.NeedsSyncer = cp.File.LoadBalancer.Syncer.Enabled
+	lb := cp.File.LoadBalancer // without HAProxy hosts, the file may just lack its LoadBalancer document
+	s.Drift.NeedsSyncer = lb.Syncer.Enabled
+	s.Drift.UnusedSyncer = s.Objects.OwnSyncer && !lb.Syncer.Enabled && len(lb.Hosts) > 0
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
-		var err error
-		s.Drift.UnusedSyncer, err = hasUnusedSyncer(ctx, cp)
-		s.Drift.Unknown = machine.CauseOf(cmp.Or(d.CompareObject(ctx, cp.Timeout), err))
+		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
 		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)
 		s.Drift.Changes, s.Drift.WorkerConfig = texts(d.Dynamic.Changes), hasWorkerConfig(d.Dynamic.Fields)
 		s.Drift.Immutable = machine.CauseOf(checkFields(d.Dynamic.Fields))
@@ -76,22 +75,6 @@ func Compare(ctx context.Context, cp *controlplane.Scope) *drift.Drift {
 		})
 	}
 	return d
-}
-
-// hasUnusedSyncer reports whether a command has installed a syncer that the cluster file no longer enables. Without
-// HAProxy hosts, the file may just lack its LoadBalancer document.
-func hasUnusedSyncer(ctx context.Context, cp *controlplane.Scope) (bool, error) {
-	lb := cp.File.LoadBalancer
-	if lb.Syncer.Enabled || len(lb.Hosts) == 0 || cp.Seed == nil || !cp.Observed(cp.Seed).Serving() {
-		return false, nil
-	}
-	ctx, cancel := cp.WithTimeout(ctx)
-	defer cancel()
-	k, err := cp.Seed.API(ctx)
-	if err != nil {
-		return false, err
-	}
-	return k.OwnsSyncer(ctx)
 }
 
 // findK0sLeader returns the controller that applies manifests and charts now, or nil if that's unknown.

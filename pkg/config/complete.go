@@ -199,11 +199,12 @@ func (c *completion) address() {
 	if (c.lb.Address != "" || len(c.lb.Hosts) > 0) && c.lb.Address != external && c.isControllers(external) {
 		previous, external = external, ""
 	}
+	staying := c.lb.Staying()
 	switch {
 	case c.lb.Address == "" && external != "":
 		c.lb.Address, line = external, c.lines["k0s externalAddress"]
-	case c.lb.Address == "" && len(c.lb.Hosts) == 1 && c.lb.Hosts[0].ownAddress() != "":
-		c.lb.Address = c.lb.Hosts[0].ownAddress()
+	case c.lb.Address == "" && len(staying) == 1 && staying[0].ownAddress() != "":
+		c.lb.Address = staying[0].ownAddress()
 	case c.lb.Address == "" && len(c.lb.Hosts) == 0:
 		return // hosts or ownBalancing has reported it
 	case c.lb.Address == "":
@@ -238,7 +239,12 @@ func (c *completion) address() {
 			konnectivity, c.lb.Address)
 	}
 	for i, h := range c.lb.Hosts {
-		if len(c.lb.Hosts) > 1 && h.ownAddress() == c.lb.Address {
+		switch {
+		case h.ownAddress() != c.lb.Address:
+		case h.Reset:
+			c.fail(line, "spec.address", "%s belongs to a load balancer host with `reset: true` (spec.hosts[%d]): "+
+				"choose another address, or keep that host", c.lb.Address, i)
+		case len(staying) > 1:
 			c.warn(line, "spec.address", "%s belongs to a single load balancer host (spec.hosts[%d]), so the others "+
 				"don't help if that host fails: use a virtual IP address that moves between them", c.lb.Address, i)
 		}

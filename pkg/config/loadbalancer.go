@@ -70,16 +70,23 @@ func (lb *LoadBalancer) HasHost(address string) bool {
 	return slices.ContainsFunc(lb.Hosts, func(h *HAProxyEntry) bool { return SameAddress(h.Address(), address) })
 }
 
+// Staying returns the hosts without `reset: true`.
+func (lb *LoadBalancer) Staying() []*HAProxyEntry {
+	return slices.DeleteFunc(slices.Clone(lb.Hosts), func(h *HAProxyEntry) bool { return h.Reset })
+}
+
 // HAProxyEntry is an item of spec.hosts in the LoadBalancer document.
 type HAProxyEntry struct {
 	Conn           Connection
 	PrivateAddress string
-	Line           int // line number in the file, or 0 if it comes from a flag
+	Reset          bool // ha apply removes the host
+	Line           int  // line number in the file, or 0 if it comes from a flag
 }
 
 func (h *HAProxyEntry) fields(m mapping) {
 	h.Conn.fields(m)
 	textField(m, "privateAddress", &h.PrivateAddress, value.peerAddress)
+	boolField(m, "reset", &h.Reset, value.boolean)
 	m.check(func(f fields) { h.Line = f.line })
 }
 

@@ -52,6 +52,14 @@ func (f Forwarding) Unforwarded() []int {
 	return ports
 }
 
+// ReachesOthers reports whether a connection to the API's port has reached a server that isn't one of the controllers.
+func (f Forwarding) ReachesOthers() bool {
+	port := f.Ports[0]
+	return slices.ContainsFunc(f.Presented[port], func(certificate string) bool {
+		return !slices.ContainsFunc(f.Controllers, func(c Serving) bool { return c.Certificates[port] == certificate })
+	})
+}
+
 // Row returns the health of the load balancer. Controllers that are down aren't its fault.
 func (f Forwarding) Row() Row {
 	row := Row{ID: "load-balancers", Title: "Load balancers"}

@@ -31,6 +31,10 @@ type Address struct {
 	Virtual      string   `json:",omitempty"` // that k0s's own load balancing assigns
 	Balancers    []string `json:",omitempty"` // own addresses of the HAProxy hosts
 	BalancerName string   `json:",omitempty"` // in HAProxy's managed block
+	// Kept are the previous virtual addresses that the HAProxy hosts still assign.
+	Kept []string `json:",omitempty"`
+	// Replaced are the addresses that ha apply may change to Host. Only the planner sets them.
+	Replaced []string `json:"-"`
 }
 
 // Ownership says how likely something is to belong to another cluster.
@@ -80,6 +84,7 @@ func (id Identity) HasCA(ca string) bool { return slices.Contains(id.CAs, ca) }
 func (id Identity) HasAddress(address string) bool {
 	isIt := func(own string) bool { return ipaddr.Same(own, address) }
 	return isIt(id.address.Host) || slices.ContainsFunc(id.address.Balancers, isIt) ||
+		slices.ContainsFunc(id.address.Replaced, isIt) ||
 		slices.ContainsFunc(id.listed(), func(c Controller) bool {
 			return isIt(c.Target) || slices.ContainsFunc(c.Addresses, func(a netip.Addr) bool { return isIt(a.String()) })
 		})
@@ -143,12 +148,23 @@ func (id Identity) compareAddress(c Controller) Verdict {
 	case c.ExternalAddress == "" && c.Configured && id.onlyOneIsReachable():
 		return verdict(Elsewhere, "it doesn't use the load balancer %s, and no other controller is reachable, so it may "+
 			"belong to another cluster: correct its entry, or use a cluster file with only this host", a.Host)
-	case c.ExternalAddress != "" && !id.HasAddress(c.ExternalAddress):
+	case c.ExternalAddress != "" && !id.HasAddress(c.ExternalAddress) && !id.hasPeerAtOurAddress(c):
 		return verdict(Elsewhere, "%s: externalAddress is %s, but the load balancer's address is %s, so it may belong to "+
-			"another cluster: correct one of them. To change the address, list the load balancer with the old one as a "+
-			"host", k0s.ConfigPath, c.ExternalAddress, a.Host)
+			"another cluster: correct one of them. Only ha apply changes the address, and only if all controllers are in "+
+			"the cluster file and healthy", k0s.ConfigPath, c.ExternalAddress, a.Host)
 	}
 	return Verdict{}
+}
+
+// hasPeerAtOurAddress reports whether a controller is in the same etcd as one that has the address in the cluster file,
+// as it is after an interrupted change of the address.
+func (id Identity) hasPeerAtOurAddress(c Controller) bool {
+	lists := func(a, b Controller) bool {
+		return slices.ContainsFunc(a.View(etcd.State{Views: id.views}).Members, b.Runs)
+	}
+	return slices.ContainsFunc(id.listed(), func(peer Controller) bool {
+		return peer.CA == c.CA && ipaddr.Same(peer.ExternalAddress, id.address.Host) && lists(peer, c) && lists(c, peer)
+	})
 }
 
 // isOutsider reports whether a controller with etcd data uses another address than a working control plane, whose etcd
@@ -213,7 +229,7 @@ func (id Identity) CheckWorkers(workers ...Worker) []error {
 // UsesOtherAddress reports whether a worker's kubelet connects to none of the cluster's addresses.
 func (id Identity) UsesOtherAddress(w Worker) bool {
 	host, _ := kube.ServerHost(w.Server)
-	return w.Joined() && !id.HasAddress(host)
+	return w.Joined() && !id.HasAddress(host) && !slices.Contains(id.address.Kept, host)
 }
 
 // Server says whose an API server is, by the CA and the addresses in its certificate. k0s puts its controller's

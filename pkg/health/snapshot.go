@@ -144,6 +144,8 @@ type Controller struct {
 	ExternalAddress string `json:",omitempty"` // in its k0s.yaml
 	VirtualAddress  string `json:",omitempty"` // in its k0s.yaml, for k0s's own load balancing
 	Balances        bool   `json:",omitempty"` // that load balancing is enabled
+	// Uncertified says that its API server's certificate lacks the load balancer's address. It's only observed for plans.
+	Uncertified bool `json:",omitempty"`
 
 	// Restarted is when this command has restarted k0s there, on this machine's clock. It's only set for plans.
 	Restarted time.Time `json:",omitzero"`
@@ -248,6 +250,8 @@ type Route struct {
 	Lost bool `json:",omitempty"`
 	// WithoutKonnectivity says that the controllers don't run konnectivity. It's only observed for plans.
 	WithoutKonnectivity bool `json:",omitempty"`
+	// Removed has the IDs of the load balancers with `reset: true` that no longer serve the cluster.
+	Removed []string `json:",omitempty"`
 }
 
 // Endpoint is the state of what's in front of the controllers.

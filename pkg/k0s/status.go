@@ -25,7 +25,8 @@ type Status struct {
 	ClusterConfig struct {
 		Spec struct {
 			API struct {
-				ExternalAddress string `json:"externalAddress"`
+				ExternalAddress string   `json:"externalAddress"`
+				SANs            []string `json:"sans"`
 			} `json:"api"`
 			Network struct {
 				ControlPlaneLoadBalancing struct {
@@ -52,6 +53,9 @@ func (s *Status) LacksPeer(address string) bool {
 
 // ExternalAddress returns the spec.api.externalAddress with which the process started.
 func (s *Status) ExternalAddress() string { return s.ClusterConfig.Spec.API.ExternalAddress }
+
+// SANs returns the spec.api.sans with which the process started.
+func (s *Status) SANs() []string { return s.ClusterConfig.Spec.API.SANs }
 
 // Disables reports whether --disable-components contains the component.
 func (s *Status) Disables(component string) bool {

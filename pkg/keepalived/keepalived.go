@@ -42,12 +42,13 @@ type Router struct {
 
 // Instance is a host's part of the VRRP instance that assigns the virtual address.
 type Instance struct {
-	Address   netip.Prefix // the virtual address, with the prefix length of the host's network
-	Interface string       // has Source, and gets the virtual address
-	Source    netip.Addr   // the host's own address
-	Peers     []netip.Addr // the sources of the other hosts
-	RouterID  int          // the same on all hosts
-	Priority  int          // the highest one becomes the first holder
+	Address   netip.Prefix   // the virtual address, with the prefix length of the host's network
+	Previous  []netip.Prefix // virtual addresses that clients may still use
+	Interface string         // has Source, and gets the virtual address
+	Source    netip.Addr     // the host's own address
+	Peers     []netip.Addr   // the sources of the other hosts
+	RouterID  int            // the same on all hosts
+	Priority  int            // the highest one becomes the first holder
 }
 
 // The instances have the priorities 250, 240, … in the order of the hosts. High priorities shorten the time until
@@ -59,8 +60,8 @@ const (
 )
 
 // Plan returns the instance of each host, in the same order. The virtual address must be in a network that all hosts
-// have in common.
-func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
+// have in common, and so must the previous ones.
+func Plan(address netip.Addr, hosts []Router, previous ...netip.Addr) ([]Instance, error) {
 	if len(hosts) > maxHosts {
 		return nil, fmt.Errorf("a virtual address supports up to %d load balancers", maxHosts)
 	}
@@ -76,7 +77,7 @@ func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 			for _, own := range h.Interfaces[name] {
 				// An interface can also have other virtual addresses, which may move.
 				preferred := !instance.Source.IsValid() || own.Addr() == h.Address
-				if own.Addr() != address && own.Contains(address) && preferred {
+				if own.Addr() != address && !slices.Contains(previous, own.Addr()) && own.Contains(address) && preferred {
 					instance.Interface, instance.Source = name, own.Addr()
 					instance.Address = netip.PrefixFrom(address, own.Bits())
 				}
@@ -92,6 +93,13 @@ func Plan(address netip.Addr, hosts []Router) ([]Instance, error) {
 			"all load balancers have in common", address, strings.Join(outside, ", "))
 	}
 	for i := range instances {
+		for _, a := range previous {
+			if !instances[i].Address.Contains(a) {
+				return nil, fmt.Errorf("the virtual address %s isn't in the same network as the previous one, %s, which "+
+					"has to keep working: choose an address in that network", address, a)
+			}
+			instances[i].Previous = append(instances[i].Previous, netip.PrefixFrom(a, instances[i].Address.Bits()))
+		}
 		for j, other := range instances {
 			if i != j {
 				instances[i].Peers = append(instances[i].Peers, other.Source)
@@ -187,16 +195,28 @@ func Assigns(config []byte, address netip.Addr) bool {
 	})
 }
 
-var addressPattern = regexp.MustCompile(`virtual_ipaddress_excluded\s*\{\s*([^\s/]+)`)
+// addressPattern matches the lines with virtual addresses. Unlike the loopback address, they have a prefix length.
+var addressPattern = regexp.MustCompile(`(?m)^[ \t]*([0-9a-fA-F.:]+)/\d+ dev .*\n`)
 
-// Address returns the virtual address in the file at IncludedPath. It's invalid if there's none, as in a TestConfig.
-func Address(config []byte) netip.Addr {
-	match := addressPattern.FindSubmatch(config)
-	if match == nil {
-		return netip.Addr{}
+// Addresses returns the virtual addresses in the file at IncludedPath. A TestConfig has none.
+func Addresses(config []byte) []netip.Addr {
+	var addresses []netip.Addr
+	for _, match := range addressPattern.FindAllSubmatch(config, -1) {
+		if address, err := netip.ParseAddr(string(match[1])); err == nil {
+			addresses = append(addresses, address)
+		}
 	}
-	address, _ := netip.ParseAddr(string(match[1])) // an invalid one is the zero value
-	return address
+	return addresses
+}
+
+// Without returns the file at IncludedPath without a virtual address.
+func Without(config []byte, address netip.Addr) []byte {
+	return addressPattern.ReplaceAllFunc(config, func(line []byte) []byte {
+		if Assigns(line, address) {
+			return nil
+		}
+		return line
+	})
 }
 
 var password = regexp.MustCompile(`(\bauth_pass[ \t]+)[^\r\n]+`)

@@ -3,6 +3,7 @@ package kube
 import (
 	"io"
 	"io/fs"
+	"iter"
 	"maps"
 	"os"
 	"path/filepath"
@@ -26,18 +27,7 @@ type Admin struct {
 // all other users, and files that it can't read.
 func FindAdmins(files []string, ca string) []Admin {
 	var admins []Admin
-	var seen []fs.FileInfo
-	for _, file := range files {
-		info, err := os.Stat(file)
-		isSame := func(other fs.FileInfo) bool { return os.SameFile(info, other) }
-		if err != nil || !info.Mode().IsRegular() || slices.ContainsFunc(seen, isSame) {
-			continue
-		}
-		seen = append(seen, info)
-		config, err := clientcmd.LoadFromFile(file)
-		if err != nil {
-			continue
-		}
+	for file, config := range readKubeconfigs(files) {
 		authority := findAuthority(config, ca)
 		for _, name := range slices.Sorted(maps.Keys(config.AuthInfos)) {
 			user := config.AuthInfos[name]
@@ -47,6 +37,24 @@ func FindAdmins(files []string, ca string) []Admin {
 		}
 	}
 	return admins
+}
+
+// readKubeconfigs yields each file that it can read once, even if it has several names.
+func readKubeconfigs(files []string) iter.Seq2[string, *clientcmdapi.Config] {
+	return func(yield func(string, *clientcmdapi.Config) bool) {
+		var seen []fs.FileInfo
+		for _, file := range files {
+			info, err := os.Stat(file)
+			isSame := func(other fs.FileInfo) bool { return os.SameFile(info, other) }
+			if err != nil || !info.Mode().IsRegular() || slices.ContainsFunc(seen, isSame) {
+				continue
+			}
+			seen = append(seen, info)
+			if config, err := clientcmd.LoadFromFile(file); err == nil && !yield(file, config) {
+				return
+			}
+		}
+	}
 }
 
 // findAuthority returns the CA certificate with this fingerprint, or nil.

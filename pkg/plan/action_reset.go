@@ -106,6 +106,9 @@ func (a RemoveCheckCertificate) effect(p prediction) {
 		setup.Issuer = ""
 		b.Setup, b.Expires = &setup, time.Time{}
 	})
+	p.Endpoint.Balancers = filter(p.Endpoint.Balancers, func(b health.LoadBalancer) bool { // see health.Route.Removed
+		return !b.Leaving || !HostOf(b.Host).In(a.Hosts)
+	})
 }
 
 // WipeWorkers deletes k0s's data and configuration from workers, with their network plugin.

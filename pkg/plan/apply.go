@@ -16,7 +16,8 @@ type Apply struct {
 	Began            time.Time // when the command began
 	SkipDrain        bool
 	SkipSnapshot     bool
-	AllowUnreachable bool // see EjectOptions
+	AllowUnreachable bool     // see EjectOptions
+	Release          []string // previous virtual addresses that clients no longer need
 
 	done Plan // the stages that the command has run
 }
@@ -48,6 +49,8 @@ func (g Apply) next(s *health.Snapshot) Stage {
 		g.removeWorker,
 		g.updateOnce,
 		g.joinPostponedWorkers,
+		g.releaseAddresses,
+		g.removeBalancer,
 	} {
 		if stage, needed := consider(s); needed {
 			return g.complete(s, stage, false)
@@ -63,7 +66,7 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 	stage.warnOfUnlistedNodes(s)
 	stage.warnOfUnlistedSANs(s)
 	if stage.Incomplete = nil; stage.Last {
-		stage.Incomplete = remainingDifferences(s, stage)
+		stage.Incomplete = append(remainingDifferences(s, stage), g.remainingBalancers(s)...)
 	}
 	return stage
 }
@@ -236,6 +239,9 @@ func setUpAll(s *health.Snapshot) Stage {
 	if problems := obstacles(s, "init"); len(problems) > 0 {
 		return refuse(problems...)
 	}
+	if err := checkOwnBalancing(s); err != nil {
+		return refuse(err)
+	}
 	upgrading := slices.ContainsFunc(reachable(s), func(c controller) bool { return upgrades(c.Drift) })
 	// Like ha join, it can do without a load balancer that no longer serves clients.
 	if len(balancersDown(s)) > 0 && s.Etcd.HasQuorum() && !upgrading {
@@ -245,7 +251,7 @@ func setUpAll(s *health.Snapshot) Stage {
 	if upgrading || ChangesWorkerConfig(s) {
 		postponed = newWorkers(s)
 	}
-	stage := setUp(s, on(nil, postponed...).Hosts)
+	stage := setUp(allowNewAddress(s), on(nil, postponed...).Hosts)
 	stage.require(KubeconfigIsOurs)
 	if i := slices.Index(stage.Actions, Action(SyncerHelper)); i >= 0 && s.Drift.UnusedSyncer {
 		stage.Actions[i] = RemoveSyncer{} // it would undo changes to HAProxy, because its helper isn't updated

@@ -86,6 +86,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		active    = filter(bypassing, func(c controller) bool { return c.Service == "active" })
 		joining   = filter(except(controllers, seed), func(c controller) bool { return !isReady(c, stage.Scope.Members) })
 		peers     = withNewPeers(s, seed, controllers, members)
+		previous  = previousAddresses(s, members)
 	)
 	stage.checkRestarts(s, active, peers)
 	// Only a running etcd leads to members that aren't in the file, and only the API knows whether a stopped worker is
@@ -108,9 +109,14 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	)
 	stage.addIf(!hasCA(seed), CreateCluster{one(seed)})
 	stage.addIf(hasCA(seed), StartControllers{stopped})
-	stage.add(ReservedServers, VirtualAddress)
+	stage.add(ReservedServers)
+	stage.addIf(len(previous) == 0, VirtualAddress)
 	stage.addIf(len(stopped.Hosts) > 0 || !seed.Serving(), AwaitAPI{Started: stopped.Hosts})
-	stage.add(AddExternalAddress{On: on(bypassing), Active: on(active).Hosts})
+	if change := (AddExternalAddress{On: on(bypassing), Active: on(active).Hosts}); len(previous) > 0 {
+		stage.changeAddress(s, members, change)
+	} else {
+		stage.add(change)
+	}
 	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
 	stage.add(
 		HealthCheckCertificate,
@@ -128,8 +134,9 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		ConfigMap,
 		Syncer,
 		AwaitWorkers{},
-		VerifyCluster{},
 	)
+	stage.addIf(len(previous) > 0, AwaitPods{From: previous})
+	stage.add(VerifyCluster{})
 	// A learner keeps its k0s.yaml, and can only be converted once it's a voter.
 	stage.Last = !slices.ContainsFunc(joining, func(c controller) bool {
 		return c.Bypasses && hasData(c) && !HostOf(c.Host).In(on(members).Hosts)

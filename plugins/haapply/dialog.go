@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -114,6 +115,11 @@ func (d *dialog) summary(ctx context.Context, out io.Writer, p plan.Plan, result
 			fmt.Fprint(out, d.removed[r.HostID])
 		}
 	}
+	for _, a := range p.Actions() {
+		if a, removes := a.(plan.TakeOutBalancer); removes {
+			fmt.Fprintf(out, "Removed the load balancer %s. You can delete its entry from the cluster file.\n", a.Hosts[0].Name)
+		}
+	}
 	if e.RemovalOutcome().SnapshotSaved {
 		fmt.Fprint(out, execute.SnapshotHint(d.Snapshot))
 	}
@@ -122,9 +128,31 @@ func (d *dialog) summary(ctx context.Context, out io.Writer, p plan.Plan, result
 	}
 	fmt.Fprintf(out, "The control plane at %s has %s.\n", cp.File.LoadBalancer.Address,
 		execute.DescribeStrength(cp.Voters(), nil))
+	d.printPrevious(out, p)
 	if _, created := plan.Find[plan.CreateCluster](p); created {
 		fmt.Fprint(out, d.KubeconfigHint(e.Kubeconfig))
 	} else if len(d.Admins(cp.State.CA())) == 0 {
 		fmt.Fprintf(out, "To get a kubeconfig, run: %s\n", d.WithClusterFlags("kubectl ha kubeconfig"))
+	}
+}
+
+// printPrevious says what to do about the control plane's previous addresses.
+func (d *dialog) printPrevious(out io.Writer, p plan.Plan) {
+	address := d.Executor.State().Address
+	change, _ := plan.Find[plan.AwaitNewAddress](p)
+	release, _ := plan.Find[plan.ReleasePrevious](p)
+	for _, previous := range change.From {
+		switch {
+		case slices.Contains(release.Addresses, previous):
+		case slices.Contains(address.Kept, previous) && net.ParseIP(address.Host) != nil:
+			fmt.Fprintf(out, "%s keeps working. Once all other kubeconfigs use %s, run: %s\n", previous, address.Host,
+				d.WithClusterFlags("kubectl ha apply --release-address "+previous))
+		default:
+			fmt.Fprintf(out, "The controllers still accept %s. Keep it working until all other kubeconfigs use %s.\n",
+				previous, address.Host)
+		}
+	}
+	if len(release.Addresses) > 0 {
+		fmt.Fprintf(out, "Released %s.\n", health.List(release.Addresses))
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -31,6 +33,7 @@ type Options struct {
 	Snapshot          string // path on this machine
 	SkipSnapshot      bool
 	ConfirmedReleases []string
+	ReleaseAddresses  []net.IP
 	Output            string // of a dry run: empty or "json"
 	ExitCode          bool
 	Plan              string // path of a reviewed plan
@@ -55,6 +58,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
 		"remove a host even if it runs, but SSH fails; then reset it yourself")
 	flags.StringVarP(&o.Output, "output", "o", "", "output format: json, for the plan of --dry-run")
+	flags.IPSliceVar(&o.ReleaseAddresses, "release-address", nil,
+		"stop assigning this previous virtual `address`, once no client uses it")
 	flags.BoolVar(&o.ExitCode, "exit-code", false, "with --dry-run, exit with 5 if the cluster doesn't match the file")
 	flags.StringVar(&o.Plan, "plan", "", "refuse to do anything that isn't in this plan from --dry-run -o json")
 }
@@ -93,6 +98,9 @@ func (o *Options) Run(ctx context.Context) error {
 	goal := plan.Apply{
 		Began: time.Now(), SkipDrain: o.SkipDrain, SkipSnapshot: o.SkipSnapshot, AllowUnreachable: o.AllowUnreachable,
 	}
+	for _, address := range o.ReleaseAddresses {
+		goal.Release = append(goal.Release, address.String())
+	}
 	k := o.KubeconfigFile(o.KubeconfigFlags)
 	o.Kubeconfigs = []string{k.Path}
 	hosts, err := observe.Connect(ctx, &o.Options)
@@ -100,6 +108,12 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer hosts.Close()
+
+	for _, address := range goal.Release {
+		if !slices.Contains(hosts.State().Address.Kept, address) {
+			hosts.Settings.Report.Warn(address + " isn't a previous virtual address of the load balancers: nothing to release")
+		}
+	}
 
 	// A pipeline must not find an admin's key in its folder, or a change in every plan.
 	if ca := hosts.State().CA(); ca != "" && !o.Changed("write-kubeconfig") && !o.MergeKubeconfig &&

@@ -57,6 +57,12 @@ func Routed(lb config.LoadBalancer, route health.Route) *config.LoadBalancer {
 	if route.WithoutKonnectivity {
 		lb.Ports.Konnectivity = 0
 	}
+	if len(route.Removed) > 0 {
+		lb.Hosts = machine.Filter(lb.Hosts, func(h *config.HAProxyEntry) bool {
+			return !slices.Contains(route.Removed, h.Conn.ID())
+		})
+		lb.Syncer.Enabled = lb.Syncer.Enabled && len(lb.Hosts) > 0
+	}
 	return &lb
 }
 

@@ -79,6 +79,20 @@ func (e *Executor) step(action plan.Action) step.Step {
 			return verify(s, e.verifications()...).Run(ctx)
 		}}
 
+	// Changing the address.
+	case plan.CertifyAddress:
+		return e.certifyAddress(a)
+	case plan.AwaitNewAddress:
+		return loadbalancer.AwaitNewAddress(cp)
+	case plan.MoveKubeconfigs:
+		return e.moveKubeconfigs(a)
+	case plan.AwaitPods:
+		return e.awaitPods(a)
+	case plan.ReleasePrevious:
+		return loadbalancer.ReleasePrevious(lb, a.Addresses)
+	case plan.TakeOutBalancer:
+		return loadbalancer.TakeOut(lb, lb.Find(a.Hosts[0].ID))
+
 	// Updating.
 	case plan.StageK0s:
 		return e.updater.StageK0s(a)
@@ -207,19 +221,19 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.RestartWorkers:
 		return restartWorkers(cp, e.found.restore.binaries, e.machines(a.Hosts))
 
-	// Deleting a cluster. The actions for load balancers are for all that are reachable.
+	// Deleting a cluster.
 	case plan.TakeLastBackup:
 		return e.takeLastBackup(a)
 	case plan.StopHosts:
 		return stopHosts(s, e.machines(a.Hosts), lb.Config)
 	case plan.RevokeSyncer:
-		return syncerinstall.Revoke(lb)
+		return syncerinstall.Revoke(lb.Only(a.Hosts))
 	case plan.ReleaseAddress:
-		return loadbalancer.ReleaseAddress(lb)
+		return loadbalancer.ReleaseAddress(lb.Only(a.Hosts))
 	case plan.RemoveBlock:
-		return loadbalancer.RemoveBlock(lb)
+		return loadbalancer.RemoveBlock(lb.Only(a.Hosts))
 	case plan.RemoveCheckCertificate:
-		return loadbalancer.RemoveFiles(lb)
+		return loadbalancer.RemoveFiles(lb.Only(a.Hosts))
 	case plan.WipeWorkers:
 		return machine.Reset(s, e.machines(a.Hosts))
 	case plan.DeleteHostBackups:

@@ -115,6 +115,16 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		}
 		e.found.release, problems = machine.ChooseRelease(ctx, http.DefaultClient, cp.Hosts(), cp.Donors(), wanted, cp.Version())
 		return problems
+	case plan.NewAddressIsOurs:
+		return loadbalancer.CheckNewAddress(ctx, cp)
+	case plan.AddressIsUnneeded:
+		a, _ := plan.Find[plan.ReleasePrevious](plan.Plan{stage})
+		return machine.Problems(loadbalancer.CheckUnneeded(ctx, cp, a.Addresses))
+	case plan.BalancerCanLeave:
+		a, _ := plan.Find[plan.TakeOutBalancer](plan.Plan{stage})
+		return machine.Problems(lb.Only(a.Hosts).Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
+			return lb.CheckCanLeave(ctx, cp, h)
+		}))
 	case plan.NodeNamesAreFree:
 		return e.checkNodeNames()
 	case plan.NoDataWasMovedAside:

@@ -33,6 +33,7 @@ func (e *Executor) Preview(ctx context.Context, p plan.Plan) (*preview.Preview, 
 		}
 		for _, a := range stage.Actions {
 			e.previewHosts(v, a, joining)
+			e.previewAddress(v, a)
 		}
 		e.updater.Preview(v, stage)
 	}

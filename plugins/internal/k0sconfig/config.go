@@ -80,11 +80,26 @@ func Bypasses(cp *controlplane.Scope, m *controlplane.Controller) bool {
 		m.Running() && !config.SameAddress(m.Status().ExternalAddress(), lb.Address)
 }
 
+// Uncertified reports whether the load balancer's address isn't in the certificate of a controller's API server, or
+// won't be after its next restart.
+func Uncertified(cp *controlplane.Scope, m *controlplane.Controller) bool {
+	lacks := func(external string, sans []string) bool {
+		isIt := func(san string) bool { return config.SameAddress(san, cp.File.LoadBalancer.Address) }
+		return !isIt(external) && !slices.ContainsFunc(sans, isIt)
+	}
+	return Bypasses(cp, m) && (lacks(m.Config.ExternalAddress(), m.Config.SANs()) ||
+		m.Running() && lacks(m.Status().ExternalAddress(), m.Status().SANs()))
+}
+
 // Desired returns the k0s.yaml that an existing member should have: the cluster file's, with the member's
 // addresses. It keeps additional SANs, because clients may use them.
 func Desired(cp *controlplane.Scope, m *controlplane.Controller) config.Object {
 	object, _ := WithAddresses(cp, cp.File.Cluster.K0s.Config, m)
-	object, _ = object.ForController("", "", m.Config.SANs())
+	sans := m.Config.SANs()
+	if previous := m.Config.ExternalAddress(); previous != "" && !config.SameAddress(previous, object.ExternalAddress()) {
+		sans = append(sans, previous)
+	}
+	object, _ = object.ForController("", "", sans)
 	if cp.File.LoadBalancer.CPLB && m.Config.Unicast() { // ha join and ha eject change them
 		object = object.ForPeers(m.Address.String(), m.Config.Peers())
 	}

@@ -20,11 +20,24 @@ import (
 
 const keepalivedPackage = "keepalived"
 
-// VirtualAddress returns the address of the control plane if it moves between the load balancers. It's invalid if the
-// address belongs to one of them, or if it's outside their networks. In the latter case, NAT may forward it to them.
+// VirtualAddress returns the address that moves between the load balancers, or an invalid one. That's the control
+// plane's address, or else a previous one. For example, the new address can be a name for it.
 func (lb *LoadBalancer) VirtualAddress() netip.Addr {
+	switch address := lb.virtualInFile(); {
+	case len(lb.Config.Hosts) < 2 || len(lb.Config.Staying()) == 0:
+		return netip.Addr{}
+	case !address.IsValid() && len(lb.Kept) > 0:
+		return lb.Kept[0]
+	default:
+		return address
+	}
+}
+
+// virtualInFile returns the address in the cluster file. It's invalid if that belongs to one of the load balancers, or
+// if it's outside their networks. In the latter case, NAT may forward it to them.
+func (lb *LoadBalancer) virtualInFile() netip.Addr {
 	address, err := netip.ParseAddr(lb.Config.Address)
-	if err != nil || len(lb.Config.Hosts) < 2 || lb.Config.HasHost(lb.Config.Address) {
+	if err != nil || lb.Config.HasHost(lb.Config.Address) {
 		return netip.Addr{}
 	}
 	address = address.Unmap()
@@ -45,8 +58,15 @@ type assignment struct {
 	after  keepalived.Instance
 }
 
-// isNew reports whether the host didn't take part in assigning the address before.
-func (a assignment) isNew() bool { return !keepalived.Assigns(a.before, a.after.Address.Addr()) }
+// assigns reports whether the host's current file has an address.
+func (a assignment) assigns(address netip.Prefix) bool {
+	return keepalived.Assigns(a.before, address.Addr())
+}
+
+// isNew reports whether the host didn't take part in assigning the address before, or a previous one.
+func (a assignment) isNew() bool {
+	return !a.assigns(a.after.Address) && !slices.ContainsFunc(a.after.Previous, a.assigns)
+}
 
 // diff returns the changes to the file. The file can have a password if someone has edited it.
 func (a assignment) diff() string {
@@ -61,8 +81,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 	}
 	var hosts []keepalived.Router
 	for _, h := range lb.Hosts {
-		included, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
-		if err := unlessAbsent(err); err != nil {
+		included, err := h.readIncluded(ctx)
+		if err != nil {
 			return nil, "", h.At(err)
 		}
 		read := shell.Script("find /etc/keepalived -type f -name '*.conf' -exec cat {} + 2>/dev/null || true")
@@ -80,7 +100,8 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 			Others: []byte(others),
 		})
 	}
-	instances, err := keepalived.Plan(address, hosts)
+	previous := machine.Filter(lb.Kept, func(kept netip.Addr) bool { return kept != address })
+	instances, err := keepalived.Plan(address, hosts, previous...)
 	if err != nil {
 		return nil, "", err
 	}
@@ -90,8 +111,14 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 	return plan, "", nil
 }
 
+// readIncluded returns our file for keepalived, or nil if there's none.
+func (h *HAProxyMachine) readIncluded(ctx context.Context) ([]byte, error) {
+	text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
+	return text, unlessAbsent(err)
+}
+
 // checkVirtualAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to
-// assign it, assigned is false.
+// assign the address in the cluster file, assigned is false.
 func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool, problems []error) {
 	plan, reason, err := lb.planAddress(ctx)
 	if err != nil || reason != "" {
@@ -106,12 +133,12 @@ func (lb *LoadBalancer) checkVirtualAddress(ctx context.Context) (assigned bool,
 		}
 		return h.checkPackage(ctx, keepalivedPackage)
 	}))
-	if !slices.ContainsFunc(plan, func(a assignment) bool { return !a.isNew() }) { // otherwise, the others have it
+	if !slices.ContainsFunc(plan, func(a assignment) bool { return a.assigns(a.after.Address) }) { // otherwise, they have it
 		if err := checkUnused(ctx, lb.Hosts[0].Conn, lb.VirtualAddress(), lb.Config.Ports.KubeAPI); err != nil {
 			problems = append(problems, err)
 		}
 	}
-	return true, problems
+	return len(problems) > 0 || lb.virtualInFile().IsValid(), problems
 }
 
 // checkUnused returns an error if another machine has the address. An attempt to connect makes the host's kernel ask
@@ -184,7 +211,7 @@ func (lb *LoadBalancer) assignAddress(ctx context.Context) error {
 		}
 		lb.Report.Host(a.host.Conn.Name()).Done("configured")
 	}
-	return lb.awaitHolder(ctx, lb.Config.Address)
+	return lb.awaitHolder(ctx, lb.VirtualAddress().String())
 }
 
 // testVRRP checks that new hosts receive the VRRP packets of the others, before it's too late: if they don't, each of
@@ -258,9 +285,9 @@ func (lb *LoadBalancer) awaitHolder(ctx context.Context, address string) error {
 	})
 }
 
-// Holders returns the names of the hosts that have the load balancer's address now.
+// Holders returns the names of the hosts that have the virtual address now.
 func (lb *LoadBalancer) Holders(ctx context.Context) []string {
-	return lb.holders(ctx, lb.Config.Address)
+	return lb.holders(ctx, lb.VirtualAddress().String())
 }
 
 func (lb *LoadBalancer) holders(ctx context.Context, address string) []string {
@@ -280,7 +307,7 @@ func (lb *LoadBalancer) holders(ctx context.Context, address string) []string {
 
 // isStandby reports whether there's a virtual address, and the host doesn't have it now.
 func (lb *LoadBalancer) isStandby(ctx context.Context, h *HAProxyMachine) bool {
-	return lb.VirtualAddress().IsValid() && !h.hasAddress(ctx, lb.Config.Address)
+	return lb.VirtualAddress().IsValid() && !h.hasAddress(ctx, lb.VirtualAddress().String())
 }
 
 func (h *HAProxyMachine) hasAddress(ctx context.Context, address string) bool {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -18,11 +19,11 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	var mu sync.Mutex
 	var list []health.LoadBalancer
 	for _, h := range lb.Unreachable {
-		list = append(list, health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, nil, h.Problem)})
+		list = append(list, health.LoadBalancer{Host: h.observed(nil, h.Problem)})
 	}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		state, err := lb.client(h, true).Current(ctx)
-		b := health.LoadBalancer{Host: machine.Observed(h.Entry.Conn, h.Facts, h.At(err)), Setup: h.setup()}
+		b := health.LoadBalancer{Host: h.observed(h.Facts, h.At(err)), Setup: h.setup()}
 		b.Service = cmp.Or(h.Facts.Services["haproxy"], "absent")
 		if err == nil {
 			b.Running = state.Running
@@ -45,6 +46,12 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	})
 	slices.SortFunc(list, func(a, b health.LoadBalancer) int { return strings.Compare(a.Name, b.Name) })
 	return list
+}
+
+func (h *HAProxyMachine) observed(facts *host.Facts, problem error) health.Host {
+	observed := machine.Observed(h.Entry.Conn, facts, problem)
+	observed.Leaving = h.Entry.Reset
+	return observed
 }
 
 // ObserveAddress returns the state of the virtual address, or nil if there's none.

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"context"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -58,6 +59,9 @@ func (lb *LoadBalancer) FindCertificates(id health.Identity) {
 // For returns the load balancer in front of the controllers in a scope. Only that has a Kind, and the scope's Config.
 func (lb *LoadBalancer) For(cp *controlplane.Scope) *LoadBalancer {
 	lb = &LoadBalancer{Settings: lb.Settings, Config: cp.File.LoadBalancer, Hosts: lb.Hosts, Unreachable: lb.Unreachable}
+	counts := func(h *HAProxyMachine) bool { return !slices.Contains(cp.State.Route.Removed, h.Entry.Conn.ID()) }
+	lb.Hosts, lb.Unreachable = machine.Filter(lb.Hosts, counts), machine.Filter(lb.Unreachable, counts)
+	lb.Kept = lb.findKept(cp)
 	base := unmanaged{cp, lb.Config}
 	switch {
 	case lb.Config.None:

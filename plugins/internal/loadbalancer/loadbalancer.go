@@ -16,6 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -27,6 +28,7 @@ type LoadBalancer struct {
 	Config      *config.LoadBalancer
 	Hosts       []*HAProxyMachine // that could be inspected
 	Unreachable []*HAProxyMachine
+	Kept        []netip.Addr // previous virtual addresses that keepalived still assigns; set by For
 }
 
 // HAProxyMachine is a host that runs HAProxy.
@@ -37,6 +39,7 @@ type HAProxyMachine struct {
 	Problem error // why it couldn't be inspected
 
 	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
+	virtual   []netip.Addr      // in our file for keepalived, during the inspection
 	adoption  *haproxy.Adoption // existing sections that the managed block would replace; see FindSections
 	adoptable bool              // the user has agreed to that
 	issuer    string            // fingerprint of the CA next to its client certificate
@@ -132,7 +135,11 @@ func (h *HAProxyMachine) read(ctx context.Context, lb *LoadBalancer) error {
 	if err := unlessAbsent(err); err != nil {
 		return err
 	}
-	h.cfg = cfg
+	included, err := h.readIncluded(ctx)
+	if err != nil {
+		return err
+	}
+	h.cfg, h.virtual = cfg, keepalived.Addresses(included)
 	// Only the first run has to ask sshd.
 	h.needsSocat = !facts.Socat && (facts.Elevate != "" || h.block() == nil && !h.Conn.Forwards(ctx))
 	return h.readCertificate(ctx)

@@ -101,7 +101,7 @@ func (lb *LoadBalancer) HandOver(ctx context.Context, h *HAProxyMachine) error {
 	if err := h.Conn.Script(ctx, shell.Script(handOver)); err != nil {
 		return h.At(err)
 	}
-	return lb.awaitHolder(ctx, lb.Config.Address)
+	return lb.awaitHolder(ctx, lb.VirtualAddress().String())
 }
 
 // StartServices reverts HandOver, and waits until the host can serve clients.
@@ -120,7 +120,7 @@ func (lb *LoadBalancer) StartServices(ctx context.Context, h *HAProxyMachine, se
 	if err != nil || !lb.FailsOver() {
 		return err
 	}
-	return lb.awaitHolder(ctx, lb.Config.Address)
+	return lb.awaitHolder(ctx, lb.VirtualAddress().String())
 }
 
 // Active reports whether clients use a host now.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
@@ -31,18 +30,13 @@ func (h *HAProxyMachine) setup() *health.BalancerSetup {
 	return setup
 }
 
-// CheckOtherFiles returns an error for each host on which kubectl-ha has files for another cluster that the inspection
-// doesn't read: keepalived's, or a managed block outside of configPath.
+// CheckOtherFiles returns an error for each host on which kubectl-ha has files for another cluster that the state
+// doesn't have: keepalived's, or a managed block outside of configPath.
 func (lb *LoadBalancer) CheckOtherFiles(ctx context.Context) []error {
 	return machine.Problems(lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
-		if err := unlessAbsent(err); err != nil {
-			return err
-		}
-		address := keepalived.Address(text)
-		if address.IsValid() && !config.SameAddress(address.String(), lb.Config.Address) {
+		if len(h.virtual) > 0 && !slices.ContainsFunc(h.virtual, lb.isOurs) {
 			return fmt.Errorf("%s assigns %s, which isn't this cluster's address: correct the cluster file",
-				keepalived.IncludedPath, address)
+				keepalived.IncludedPath, h.virtual[0])
 		}
 		if setup := h.setup(); setup.Block != nil || setup.Unreadable {
 			return nil

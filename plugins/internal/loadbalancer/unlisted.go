@@ -24,16 +24,16 @@ func (lb *LoadBalancer) CheckUnlisted(ctx context.Context, entries []*config.HAP
 		lb.Report.Warn(fmt.Sprintf("%v: it's no longer in the cluster file. If it comes back, and has the file %s, run "+
 			"this on it: %s", h.Problem, keepalived.IncludedPath, keepalived.LeaveCommand))
 	}
-	return machine.Problems(unlisted.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+	return machine.Problems(unlisted.Each(ctx, func(_ context.Context, h *HAProxyMachine) error {
 		if slices.ContainsFunc(lb.Hosts, h.isSameMachine) { // the cluster file has another name for it
 			return nil
 		}
-		text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
-		if err != nil || !config.SameAddress(keepalived.Address(text).String(), lb.Config.Address) {
-			return unlessAbsent(err)
+		i := slices.IndexFunc(h.virtual, lb.isOurs)
+		if i < 0 {
+			return nil
 		}
-		return fmt.Errorf("it's no longer in the cluster file, but can still take the address %s: list it again, or "+
-			"run this on it: %s", lb.Config.Address, keepalived.LeaveCommand)
+		return fmt.Errorf("it's no longer in the cluster file, but can still take the address %s: list it again with "+
+			"`reset: true`, or run this on it: %s", h.virtual[i], keepalived.LeaveCommand)
 	}))
 }
 

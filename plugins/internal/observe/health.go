@@ -35,7 +35,7 @@ func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	if d != nil {
 		d.CompareNodes(s.Objects.Nodes)
 		s.Settings = settingsOf(d, unknown)
-		s.Settings.Syncer = o.Balancers.Config.Syncer.Enabled
+		s.Settings.Syncer = cp.File.LoadBalancer.Syncer.Enabled
 	}
 	return s
 }

@@ -89,6 +89,15 @@ func (o *Observer) inspect(ctx context.Context) {
 	route := o.state.Route
 	o.state = o.Controllers.inspected()
 	o.state.Route = route
+	o.findRemovedBalancers(ctx)
+}
+
+// findRemovedBalancers adds the load balancers to the route that no longer count.
+func (o *Observer) findRemovedBalancers(ctx context.Context) {
+	s := o.Controllers.inspected()
+	s.Address = o.Options.Address(o.Options.Cluster.LoadBalancer)
+	reachable := connections(machine.Filter(o.Controllers.all, isReachable))
+	o.state.Route.Removed = o.Balancers.Removed(ctx, o.state.Route.Removed, s.Identity(), reachable)
 }
 
 // Observe observes all hosts again, over the same connections, until the control plane has settled.
@@ -99,6 +108,7 @@ func (o *Observer) Observe(ctx context.Context) error {
 	o.Controllers.retry(ctx, o.retry)
 	o.Controllers.reinspect(ctx)
 	inspecting.Wait()
+	o.findRemovedBalancers(ctx)
 	return o.settle(ctx)
 }
 

@@ -113,6 +113,9 @@ func (o *Observer) complete() {
 	s, cp := o.state, o.Scope()
 	lb, stalePeers := o.LoadBalancer(cp), k0sconfig.WithOldPeers(cp)
 	s.Address, s.Options = o.Options.Address(lb.Config), o.Options.PlanOptions()
+	for _, address := range lb.Kept {
+		s.Address.Kept = append(s.Address.Kept, address.String())
+	}
 	s.Endpoint.URL, s.Endpoint.RestartEffect = lb.Config.APIServer(), lb.RestartEffect()
 	s.Endpoint.Unicast = lb.Config.CPLB && k0sconfig.Shared(cp).Unicast()
 	for _, m := range o.workers {
@@ -122,6 +125,7 @@ func (o *Observer) complete() {
 		m.addNames(c)
 		if isReachable(m) {
 			c.Bypasses, c.StalePeers = k0sconfig.Bypasses(cp, m.Controller), slices.Contains(stalePeers, m.Controller)
+			c.Uncertified = k0sconfig.Uncertified(cp, m.Controller)
 		}
 		if !m.Restarted.IsZero() {
 			c.Restarted = m.Restarted.Add(-m.Facts.ClockOffset)

@@ -21,10 +21,12 @@ import (
 const DefaultKubeconfig = "kubeconfig"
 
 // Admins returns the copies of the admin certificate in the user's kubeconfigs, for the cluster with this CA.
-func (o *Options) Admins(ca string) []kube.Admin {
-	files := slices.Concat(o.Kubeconfigs, []string{DefaultKubeconfig},
-		clientcmd.NewDefaultClientConfigLoadingRules().GetLoadingPrecedence())
-	return kube.FindAdmins(append(files, o.Kubeconfig), ca)
+func (o *Options) Admins(ca string) []kube.Admin { return kube.FindAdmins(o.AllKubeconfigs(), ca) }
+
+// AllKubeconfigs returns the paths at which the user may have a kubeconfig.
+func (o *Options) AllKubeconfigs() []string {
+	return slices.Concat(o.Kubeconfigs, []string{DefaultKubeconfig},
+		clientcmd.NewDefaultClientConfigLoadingRules().GetLoadingPrecedence(), []string{o.Kubeconfig})
 }
 
 // CheckKubeconfig returns an error if the kubeconfig belongs to a different cluster than the hosts. In different

@@ -3,7 +3,6 @@ package preflight
 import (
 	"context"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -15,7 +14,7 @@ import (
 func UnlistedBalancers(ctx context.Context, cp *controlplane.Scope, lb *loadbalancer.LoadBalancer,
 	connect machine.ConnectFunc) []error {
 	saved, err := cp.SavedFile(ctx)
-	if saved == nil || saved.LoadBalancer == nil || !config.SameAddress(saved.LoadBalancer.Address, lb.Config.Address) {
+	if saved == nil || saved.LoadBalancer == nil || !lb.HasAddress(saved.LoadBalancer.Address) {
 		return machine.Problems(err)
 	}
 	hosts := saved.LoadBalancer.Hosts

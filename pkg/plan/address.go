@@ -1,0 +1,164 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// This file is about a new address for the control plane, and about what ha apply removes afterwards: the previous
+// virtual address, and load balancers.
+
+// Checks of a new address, and of the removal of a load balancer.
+const (
+	NewAddressIsOurs  Check = "all hosts can resolve the new address, and it serves no other control plane"
+	AddressIsUnneeded Check = "the control plane's address isn't a name for the one to release"
+	BalancerCanLeave  Check = "the control plane's address doesn't depend on the load balancer"
+)
+
+// previousAddresses returns the externalAddresses of the controllers that have another one than the cluster file.
+func previousAddresses(s *health.Snapshot, controllers []controller) []string {
+	var previous []string
+	for _, c := range controllers {
+		address := ipaddr.Canonical(c.ExternalAddress)
+		if c.Bypasses && address != "" && !ipaddr.Same(address, s.Address.Host) && !slices.Contains(previous, address) {
+			previous = append(previous, address)
+		}
+	}
+	return previous
+}
+
+// allowNewAddress returns a state in which the voters are ours, although they have another address than the cluster
+// file. They could be a restored copy or its original. That's unlikely if the user has listed all of them, and wants to
+// keep one. Otherwise, the state stays as it is.
+func allowNewAddress(s *health.Snapshot) *health.Snapshot {
+	voters := filter(reachable(s), func(c controller) bool { return hasData(c) && isVoter(c, s.Etcd.Members) })
+	stays := func(c controller) bool { return !c.Leaving }
+	if !s.Etcd.HasQuorum() || len(voters) < etcd.Voters(s.Etcd.Members) || !slices.ContainsFunc(voters, stays) {
+		return s
+	}
+	allowed := *s
+	allowed.Address.Replaced = previousAddresses(s, voters)
+	return &allowed
+}
+
+// checkOwnBalancing refuses another virtual address for k0s's own load balancing. keepalived ignores the controllers
+// that have other addresses, so they can't change it one after the other.
+func checkOwnBalancing(s *health.Snapshot) error {
+	for _, c := range filter(reachable(s), func(c controller) bool { return isVoter(c, s.Etcd.Members) }) {
+		if c.Balances && s.Address.Virtual != "" && c.VirtualAddress != s.Address.Virtual {
+			return fmt.Errorf("can't change the virtual address of k0s's own load balancing from %s to %s while the "+
+				"controllers run: set it back in the cluster file. For another address, add a LoadBalancer document",
+				c.VirtualAddress, s.Address.Virtual)
+		}
+	}
+	return nil
+}
+
+// changeAddress adds the actions that give members with another externalAddress the one in the cluster file. Clients
+// can use the new address as soon as it responds, so the certificates come first. A single controller only restarts
+// once, because each restart interrupts the API.
+func (stage *Stage) changeAddress(s *health.Snapshot, members []controller, change AddExternalAddress) {
+	previous := previousAddresses(s, members)
+	uncertified := filter(members, func(c controller) bool { return c.Uncertified && len(members) > 1 })
+	stage.Checks = append(stage.Checks, NewAddressIsOurs)
+	stage.add(CertifyAddress{restartOf(s, inUpdateOrder(s, uncertified))}, VirtualAddress)
+	stage.add(AwaitNewAddress{From: previous, To: s.Address.Host})
+	// After the last restart, nothing would tell another run which kubeconfigs to change.
+	stage.addIf(len(members) > 1, MoveKubeconfigs{From: previous})
+	stage.add(change)
+	stage.addIf(len(members) == 1, MoveKubeconfigs{From: previous})
+}
+
+// releaseAddresses ends the use of previous virtual addresses, once the cluster's own clients have moved.
+func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
+	released := filter(s.Address.Kept, func(address string) bool { return slices.Contains(g.Release, address) })
+	if len(released) == 0 {
+		return Stage{}, false
+	}
+	if !g.hasSetUp() && slices.ContainsFunc(s.Hosts(), func(h health.Host) bool { return h.Bypasses }) {
+		return g.setUp(s), true
+	}
+	stage := balancerStage(s)
+	stage.Checks = append(stage.Checks, AddressIsUnneeded)
+	stage.refuse(workersAt(s, released)...)
+	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released}, ReleasePrevious{released})
+	return stage, true
+}
+
+// balancerStage returns a stage without actions that needs all load balancers, and the API.
+func balancerStage(s *health.Snapshot) Stage {
+	stage, voters := memberStage(s)
+	stage.checkControllers(s, voters)
+	stage.refuse(balancersDown(s)...)
+	return stage
+}
+
+// workersAt returns an error for each running worker that uses one of the addresses, or may do so.
+func workersAt(s *health.Snapshot, addresses []string) []error {
+	var problems []error
+	for _, w := range s.Workers {
+		server, _ := kube.ServerHost(w.Server)
+		switch node, _ := s.NodeOf(w.Host); {
+		case s.WorkerOutOfService(w): // it gets the new address when it's back
+		case w.SSH != nil && node.Ready:
+			problems = append(problems, fmt.Errorf("%w: its kubelet may still use %s: restore SSH access", w.SSH.Err(),
+				health.List(addresses)))
+		case w.Starts() && slices.Contains(addresses, server):
+			problems = append(problems, fmt.Errorf("%s: its kubelet still uses %s: run `%s`", w.ID, server,
+				s.Selection.Suggest("kubectl ha apply")))
+		}
+	}
+	return problems
+}
+
+// removeBalancer removes a load balancer with `reset: true`. In the next stage, the others and the syncer forget it.
+func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
+	leaving := filter(s.Endpoint.Balancers, func(b health.LoadBalancer) bool { return b.Leaving && g.whyStays(s, b) == "" })
+	if len(leaving) == 0 {
+		return Stage{}, false
+	}
+	b, stage := On{[]Host{HostOf(leaving[0].Host)}}, balancerStage(s)
+	stage.Checks = append(stage.Checks, BalancerCanLeave)
+	stage.add(TakeOutBalancer{On: b}, RevokeSyncer{On: b}, ReleaseAddress{On: b}, RemoveBlock{b}, RemoveCheckCertificate{b})
+	return stage, true
+}
+
+// whyStays returns why clients may still need a load balancer with `reset: true`, or "".
+func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
+	own := []string{b.Target}
+	for _, address := range b.Addresses {
+		if text := address.String(); text != s.Address.Host && !slices.Contains(s.Address.Kept, text) {
+			own = append(own, text)
+		}
+	}
+	change, _ := Find[AwaitNewAddress](g.done)
+	othersStay := slices.ContainsFunc(s.Endpoint.Balancers, func(other health.LoadBalancer) bool { return !other.Leaving })
+	usesIt := func(w worker) bool { server, _ := kube.ServerHost(w.Server); return slices.Contains(own, server) }
+	switch {
+	case !othersStay && len(s.Address.Kept) > 0:
+		return fmt.Sprintf("%s stays, because clients may still use %s: once they've moved, run `%s`", b.ID,
+			s.Address.Kept[0], s.Selection.Suggest("kubectl ha apply --release-address "+s.Address.Kept[0]))
+	case slices.ContainsFunc(change.From, func(from string) bool { return !slices.Contains(s.Address.Kept, from) }):
+		return fmt.Sprintf("%s stays for now, because clients may still reach it at %s: let them move to %s", b.ID,
+			health.List(change.From), change.To)
+	case slices.ContainsFunc(s.Workers, func(w worker) bool { return w.Starts() && usesIt(w) }):
+		return b.ID + " stays, because a worker still uses its address"
+	}
+	return ""
+}
+
+// remainingBalancers returns why load balancers with `reset: true` are still there.
+func (g Apply) remainingBalancers(s *health.Snapshot) []error {
+	var reasons []error
+	for _, b := range s.Endpoint.Balancers {
+		if b.Leaving {
+			reasons = append(reasons, leftOutError(g.whyStays(s, b)))
+		}
+	}
+	return reasons
+}

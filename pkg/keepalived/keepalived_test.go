@@ -3,6 +3,7 @@ package keepalived
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -46,6 +47,22 @@ func TestConfig(t *testing.T) {
 			fmt.Fprintf(&text, "--- %s, for the test\n%s", c.hosts[0].Name, instances[0].TestConfig())
 			golden.Compare(t, name, text.String())
 		})
+	}
+}
+
+func TestPreviousAddress(t *testing.T) {
+	previous, address := netip.MustParseAddr("10.10.4.100"), netip.MustParseAddr("10.10.4.101")
+	hosts := []Router{host("lb1", "10.10.4.10/24"), host("lb2", "10.10.4.11/24")}
+	both, _ := Plan(address, hosts, previous)
+	if found := Addresses(both[0].Config()); !slices.Equal(found, []netip.Addr{address, previous}) {
+		t.Errorf("the file has the addresses %s", found)
+	}
+	only, _ := Plan(address, hosts)
+	if released := string(Without(both[0].Config(), previous)); released != string(only[0].Config()) {
+		t.Errorf("after the release, the file is:\n%s", released)
+	}
+	if _, err := Plan(address, hosts, netip.MustParseAddr("10.10.5.100")); err == nil {
+		t.Error("a previous address in another network must be an error")
 	}
 }
 

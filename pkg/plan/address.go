@@ -123,6 +123,9 @@ func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
 		return Stage{}, false
 	}
 	b, stage := On{[]Host{HostOf(leaving[0].Host)}}, balancerStage(s)
+	if len(stage.Problems) > 0 { // it may be unreachable
+		return stage, true
+	}
 	stage.Checks = append(stage.Checks, BalancerCanLeave)
 	stage.add(TakeOutBalancer{On: b}, RevokeSyncer{On: b}, ReleaseAddress{On: b}, RemoveBlock{b}, RemoveCheckCertificate{b})
 	return stage, true

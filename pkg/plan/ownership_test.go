@@ -56,8 +56,10 @@ func TestGoalsRefuseHostsOfOtherClusters(t *testing.T) {
 			[]Goal{Init{}, Join{}, Recover{}, restore}},
 		"the whole cluster has another address": {nil, func(s *health.Snapshot) { s.Address.Host = elsewhere },
 			[]Goal{Init{}, Join{}, Recover{}, restore}},
-		"a stopped controller of a restored copy": {
-			[]int{0, 1, 2}, func(s *health.Snapshot) { s.Controllers[2].ExternalAddress = elsewhere }, []Goal{Init{}, restore}},
+		"a stopped controller of a restored copy": {[]int{0, 1, 2}, func(s *health.Snapshot) {
+			s.Controllers[2].ExternalAddress = elsewhere
+			prediction{Snapshot: s}.makeOnlyMember(&s.Controllers[2])
+		}, []Goal{Init{}, restore}},
 		"another virtual address": {nil, func(s *health.Snapshot) { s.Address.Virtual = elsewhere }, []Goal{restore}},
 		"a worker with another CA": {nil, func(s *health.Snapshot) { s.Workers[0].CA = "other" },
 			[]Goal{Init{}, Join{}, restore}},

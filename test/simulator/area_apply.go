@@ -25,6 +25,12 @@ func applyArea() area {
 			for range s.rand.IntN(5) {
 				pick(s, []func(*cluster){s.editFile, s.markForReset, s.changeSettings})(c)
 			}
+			if s.oneIn(3) {
+				pick(s, []func(*cluster){s.editAddress, s.editAddress, s.replaceBalancer})(c)
+			}
+			if c.file.previous.IsValid() && s.oneIn(3) {
+				return []string{"apply", "--release-address", c.file.previous.String()}
+			}
 			return []string{"apply"}
 		},
 	}
@@ -64,9 +70,9 @@ func (h *host) restoreSettings() {
 	}
 }
 
-func (r *run) applyGoal([]string) plan.Goal {
+func (r *run) applyGoal(args []string) plan.Goal {
 	r.complete = r.observeDrift
-	return plan.Apply{Began: r.now}
+	return plan.Apply{Began: r.now, Release: without(args, "--release-address")}
 }
 
 func (r *run) restartGoal([]string) plan.Goal {
@@ -83,6 +89,9 @@ func (r *run) checkMatches() {
 		if r.file.leaves(h) && belongs || !r.file.leaves(h) && (!belongs || h.outdated || r.bypasses(h)) {
 			r.fail(converges, "ha apply has succeeded, but %s doesn't match the cluster file", h)
 		}
+	}
+	if lb := first(r.file.balancers, r.file.leaves); lb != nil {
+		r.fail(converges, "ha apply has succeeded, but %s still serves the cluster", lb)
 	}
 }
 

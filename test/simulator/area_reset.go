@@ -48,18 +48,6 @@ func (r *run) observeForReset(s *health.Snapshot) {
 	for i := range s.Workers {
 		s.Workers[i].HasBinary = true
 	}
-	for i, lb := range r.file.balancers {
-		if !r.reaches(lb) {
-			continue
-		}
-		setup := &health.BalancerSetup{}
-		if s.Endpoint.Balancers[i].Setup = setup; lb.proxy.configured {
-			setup.Block = &health.ManagedBlock{}
-			for _, server := range lb.proxy.servers {
-				setup.Block.Servers = append(setup.Block.Servers, server.address)
-			}
-		}
-	}
 }
 
 func (r *run) executeReset(action plan.Action) error {
@@ -78,7 +66,7 @@ func (r *run) executeReset(action plan.Action) error {
 	case plan.RevokeSyncer, plan.RemoveCheckCertificate, plan.UninstallK0s:
 		return r.each(r.hostsOf(a.Describe().Hosts), r.ask) // the world has no keys, certificates or binaries
 	case plan.ReleaseAddress:
-		return onEach("release the address", plan.NoRisk, func(h *host) { h.proxy.virtual = netip.Addr{} })
+		return onEach("release the address", plan.NoRisk, func(h *host) { h.proxy.virtual, h.proxy.kept = netip.Addr{}, nil })
 	case plan.RemoveBlock:
 		return onEach("remove the block", plan.Restarts, func(h *host) { h.proxy = proxy{installed: h.proxy.installed} })
 	case plan.DeleteHostBackups:

@@ -152,6 +152,13 @@ func (r *run) configFor(h *host) config {
 		c.virtual, c.balances, c.unicast = r.file.address, true, r.file.kind == unicast
 	case r.file.kind != none:
 		c.external = r.file.address
+		base := h.config
+		if !base.exists() && r.seed != nil {
+			base = r.seed.config
+		}
+		if c.sans = base.sans; base.external.IsValid() && !c.accepts(base.external) {
+			c.sans = with(c.sans, base.external)
+		}
 	}
 	if c.unicast {
 		c.peers = r.peersOf(h, r.controllers)

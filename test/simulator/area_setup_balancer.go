@@ -33,11 +33,12 @@ func (r *run) installHAProxy() error {
 }
 
 func (r *run) assignAddress() error {
+	kept := r.kept()
 	return r.eachBalancer(func(lb *host) error {
-		if r.file.kind != twoHAProxies || lb.proxy.virtual == r.file.address {
+		if r.file.kind != twoHAProxies || lb.proxy.virtual == r.file.address && slices.Equal(lb.proxy.kept, kept) {
 			return nil
 		}
-		return r.change(lb, "configure keepalived", func() { lb.proxy.virtual = r.file.address })
+		return r.change(lb, "configure keepalived", func() { lb.proxy.virtual, lb.proxy.kept = r.file.address, kept })
 	})
 }
 

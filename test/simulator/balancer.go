@@ -49,6 +49,7 @@ type proxy struct {
 	installed, configured, running bool
 	servers                        []server
 	virtual                        netip.Addr
+	kept                           []netip.Addr // previous virtual addresses
 }
 
 type server struct {
@@ -105,7 +106,7 @@ func (w *world) holders(network int, address netip.Addr) []*host {
 		if !h.isIn(network) || !address.IsValid() {
 			continue
 		}
-		wants := h.address == address || h.proxy.running && h.proxy.virtual == address ||
+		wants := h.address == address || h.proxy.running && (h.proxy.virtual == address || slices.Contains(h.proxy.kept, address)) ||
 			h.loaded.balances && h.loaded.virtual == address && h.ready ||
 			h.loaded.external == address && h.serves() && slices.Contains(w.kubeVIPs, address) // it needs a Lease
 		yields := wants && slices.ContainsFunc(holders, func(other *host) bool {

@@ -335,7 +335,7 @@ func (s *scenario) useWrongFile(c *cluster) {
 	}
 	switch h := s.apiFor(original); s.rand.IntN(3) {
 	case 0:
-		isUsers := from.kind.isExternal() || from.kind == kubeVIP
+		isUsers := from.kind.isExternal() && line[0] != "apply" || from.kind == kubeVIP
 		if from.kind == none || isUsers && slices.ContainsFunc(right.controllers, hasCA) {
 			return
 		}

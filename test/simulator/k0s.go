@@ -42,6 +42,7 @@ type process struct {
 type config struct {
 	address  netip.Addr // invalid if the file doesn't exist
 	external netip.Addr
+	sans     []netip.Addr
 
 	// The other fields are for k0s's own load balancing.
 	virtual  netip.Addr

@@ -32,6 +32,7 @@ func (r *run) observeForPlan() *health.Snapshot {
 		if c := &s.Controllers[i]; c.SSH == nil {
 			c.Running, c.Bypasses, c.StalePeers = h.ready, r.bypasses(h), r.hasStalePeers(h, r.reachable(r.file.controllers))
 			c.RunningVersion, c.Unused = version, !h.used
+			c.Uncertified = c.Bypasses && (!h.config.accepts(r.file.address) || h.ready && !h.loaded.accepts(r.file.address))
 		}
 	}
 	if r.complete != nil {
@@ -75,6 +76,7 @@ func (r *run) observe() *health.Snapshot {
 		Taken: r.now, Selection: health.Selection{File: r.cluster.name + ".yaml"},
 		Objects: health.UnknownObjects(), Endpoint: &health.Endpoint{},
 	}
+	r.dropRemovedBalancers()
 	s.Address = r.observeFile()
 	controllers := r.file.controllers
 	ca := mainCA(r.reachable(controllers))
@@ -110,6 +112,9 @@ func (r *run) observeFile() health.Address {
 	}
 	for _, lb := range r.file.balancers {
 		a.Balancers = append(a.Balancers, lb.address.String())
+	}
+	for _, address := range r.kept() {
+		a.Kept = append(a.Kept, address.String())
 	}
 	return a
 }
@@ -336,8 +341,11 @@ func (r *run) observeBalancer(lb *host) health.LoadBalancer {
 	if b.SSH != nil {
 		return b
 	}
-	if !lb.proxy.configured {
-		b.Setup = &health.BalancerSetup{}
+	if b.Setup = new(health.BalancerSetup); lb.proxy.configured {
+		b.Setup.Block = &health.ManagedBlock{}
+		for _, server := range lb.proxy.servers {
+			b.Setup.Block.Servers = append(b.Setup.Block.Servers, server.address)
+		}
 	}
 	if b.Service, b.Running = "absent", lb.proxy.running; lb.proxy.installed {
 		b.Service = serviceState(b.Running)

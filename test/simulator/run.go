@@ -28,7 +28,7 @@ type area struct {
 
 func areas() []area {
 	return []area{
-		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), applyArea(), etcdArea(),
+		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), applyArea(), addressArea(), etcdArea(),
 	}
 }
 

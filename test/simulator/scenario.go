@@ -168,6 +168,7 @@ func (s *scenario) newCluster(name string, controllers, workers int) *cluster {
 // correctFile is what the user has to know without ha status: a file needs a controller that isn't lost, and one with
 // the data of the latest recovery or restore.
 func (s *scenario) correctFile(c *cluster) {
+	s.takeBackAddress(c)
 	var latest data
 	for _, h := range filter(s.hosts, func(h *host) bool { return h.owner == c && h.data != nil && !h.lost }) {
 		if cmp.Or(cmp.Compare(h.data.history, latest.history), cmp.Compare(h.data.index, latest.index)) > 0 {

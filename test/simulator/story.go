@@ -135,7 +135,7 @@ func (h *host) describe(text *strings.Builder) {
 	}
 	note(h.hasKept, "kept=%v", h.kept.numbers())
 	note(h.proxy.installed && !h.proxy.configured, "unconfigured")
-	note(h.proxy.virtual.IsValid(), "virtual=%s", h.proxy.virtual)
+	note(len(h.proxy.addresses()) > 0, "virtual=%s", h.proxy.addresses())
 	for _, s := range h.proxy.servers {
 		note(s.enabled, "%s", s.address)
 		note(!s.enabled, "(%s)", s.address)

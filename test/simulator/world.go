@@ -39,6 +39,7 @@ type file struct {
 	upgrade              bool    // the latest change of the settings includes a new version
 	kind                 kind
 	address              netip.Addr // for clients; invalid without a load balancer
+	previous             netip.Addr // before the user's latest edit of the address
 	syncer               bool
 	kubelets             bool // the controllers have the role controller+worker
 }

@@ -334,8 +334,8 @@ func (EndOperations) effect(p prediction) {
 	p.changeObjects(func(o *health.Objects) { o.Upgrade, o.Held, o.Interrupted = nil, nil, "" })
 }
 
-// DetachBalancers deletes the restored syncer and empties the ConfigMap kubectl-ha, because both refer to the backup's
-// load balancers. These may still serve the original cluster, and the syncer would point them at the restored cluster.
+// DetachBalancers deletes the syncer and empties the ConfigMap kubectl-ha, because both refer to previous load balancers.
+// After a restore, these may still serve the original cluster, and the syncer would point them at the restored one.
 type DetachBalancers struct{ noEffect }
 
 // Describe implements Action.

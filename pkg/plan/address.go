@@ -65,7 +65,6 @@ func checkOwnBalancing(s *health.Snapshot) error {
 func (stage *Stage) changeAddress(s *health.Snapshot, members []controller, change AddExternalAddress) {
 	previous := previousAddresses(s, members)
 	uncertified := filter(members, func(c controller) bool { return c.Uncertified && len(members) > 1 })
-	stage.Checks = append(stage.Checks, NewAddressIsOurs)
 	stage.add(CertifyAddress{restartOf(s, inUpdateOrder(s, uncertified))}, VirtualAddress)
 	stage.add(AwaitNewAddress{From: previous, To: s.Address.Host})
 	// After the last restart, nothing would tell another run which kubeconfigs to change.
@@ -84,7 +83,7 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 		return g.setUp(s), true
 	}
 	stage := balancerStage(s)
-	stage.Checks = append(stage.Checks, AddressIsUnneeded)
+	stage.require(AddressIsUnneeded)
 	stage.refuse(workersAt(s, released)...)
 	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released}, ReleasePrevious{released})
 	return stage, true
@@ -126,7 +125,8 @@ func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
 	if len(stage.Problems) > 0 { // it may be unreachable
 		return stage, true
 	}
-	stage.Checks = append(stage.Checks, BalancerCanLeave)
+	stage.require(BalancerCanLeave)
+	stage.addIf(len(s.Endpoint.Balancers) == 1, DetachBalancers{})
 	stage.add(TakeOutBalancer{On: b}, RevokeSyncer{On: b}, ReleaseAddress{On: b}, RemoveBlock{b}, RemoveCheckCertificate{b})
 	return stage, true
 }

@@ -89,6 +89,8 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		previous  = previousAddresses(s, members)
 	)
 	stage.checkRestarts(s, active, peers)
+	// HAProxy hosts have their own checks, which are enough if the cluster had no address before.
+	stage.requireIf(len(previous) > 0 || len(active) > 0 && len(s.Endpoint.Balancers) == 0, NewAddressIsOurs)
 	// Only a running etcd leads to members that aren't in the file, and only the API knows whether a stopped worker is
 	// out of service. In both cases, the rest is another stage.
 	membersUnknown := seed.Stored != nil && len(otherVoters(controllers, seed.Stored.Members)) > 0

@@ -50,16 +50,15 @@ func (lb *LoadBalancer) isOurs(address netip.Addr) bool { return lb.HasAddress(a
 // restored copy has the same CA, so it compares the certificates themselves.
 func CheckNewAddress(ctx context.Context, cp *controlplane.Scope) []error {
 	address := cp.File.LoadBalancer.Address
-	problems := machine.Problems(machine.Each(ctx, cp.Hosts(), cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
+	err := machine.Each(ctx, cp.Hosts(), cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
 		if _, err := machine.Resolve(ctx, m.Conn, address); err != nil {
 			return fmt.Errorf("resolving the new address %s: %w", address, err)
 		}
 		return nil
-	}))
-	if len(problems) > 0 {
-		return problems
+	})
+	if err == nil {
+		_, err = probeNewAddress(ctx, cp)
 	}
-	_, err := probeNewAddress(ctx, cp)
 	return machine.Problems(err)
 }
 

@@ -159,11 +159,11 @@ func (id Identity) compareAddress(c Controller) Verdict {
 // hasPeerAtOurAddress reports whether a controller is in the same etcd as one that has the address in the cluster file,
 // as it is after an interrupted change of the address.
 func (id Identity) hasPeerAtOurAddress(c Controller) bool {
-	lists := func(a, b Controller) bool {
-		return slices.ContainsFunc(a.View(etcd.State{Views: id.views}).Members, b.Runs)
-	}
+	own := c.View(etcd.State{Views: id.views})
 	return slices.ContainsFunc(id.listed(), func(peer Controller) bool {
-		return peer.CA == c.CA && ipaddr.Same(peer.ExternalAddress, id.address.Host) && lists(peer, c) && lists(c, peer)
+		view := peer.View(etcd.State{Views: id.views})
+		return ipaddr.Same(peer.ExternalAddress, id.address.Host) && view.Status.Cluster == own.Status.Cluster &&
+			slices.ContainsFunc(view.Members, c.Runs) && slices.ContainsFunc(own.Members, peer.Runs)
 	})
 }
 

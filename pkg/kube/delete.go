@@ -110,14 +110,18 @@ func deleteError(kind, name string, err error) error {
 	return nil
 }
 
-// DeleteSyncer deletes the syncer's SSH key and its Deployment.
+// DeleteSyncer deletes the syncer's SSH key, its Deployment and its status.
 func (c *Cluster) DeleteSyncer(ctx context.Context, secret string) error {
 	options := metav1.DeleteOptions{}
 	secrets, deployments := c.Client.CoreV1().Secrets(SyncerNamespace), c.Client.AppsV1().Deployments(SyncerNamespace)
 	if err := deleteError("Secret", secret, secrets.Delete(ctx, secret, options)); err != nil {
 		return err
 	}
-	return deleteError("Deployment", SyncerName, deployments.Delete(ctx, SyncerName, options))
+	if err := deleteError("Deployment", SyncerName, deployments.Delete(ctx, SyncerName, options)); err != nil {
+		return err
+	}
+	err := c.Client.CoreV1().ConfigMaps(SyncerNamespace).Delete(ctx, SyncerStatusName, options)
+	return deleteError("ConfigMap", SyncerStatusName, err)
 }
 
 // Delete deletes objects, in the given order.

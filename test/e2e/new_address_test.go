@@ -13,6 +13,8 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
 
 // TestNewAddress gives a running cluster another virtual address and then a name, and removes a load balancer.
@@ -26,27 +28,28 @@ func TestNewAddress(t *testing.T) {
 	s.apply(0)
 	holds := func(name, address string) bool { return s.sh(name, "ip -o addr show to "+address) != "" }
 
-	changed := t.Run("virtual address", func(t *testing.T) {
+	t.Run("virtual address", func(t *testing.T) {
 		s := s.in(t)
 		file.address = address
 		s.write(file)
 		s.says(s.ha(haRestart, 3), "Only ha apply changes the address")
+		half := func(c *apiload.Config) { c.NewConnections, c.FarConnections = c.NewConnections/2, c.FarConnections/2 }
 		var clients sync.WaitGroup
 		applying, applied := context.WithCancel(t.Context())
 		clients.Go(func() {
 			if awaitListener(applying, net.JoinHostPort(address, "6443")) {
-				s.underLoadAt(address, func() { <-applying.Done() })
+				s.underLoadAt(address, func() { <-applying.Done() }, half)
 			}
 		})
 		defer clients.Wait()
 		defer applied()
 		s.underLoadAt(previous, func() {
 			s.says(s.apply(0), "changes from "+previous+" to "+address, "--release-address "+previous)
-		})
+		}, half)
 		s.checkClients(address, address)
 		s.says(s.apply(0, "--dry-run", "--exit-code"), "The cluster matches")
 	})
-	if !changed {
+	if !holds(loadBalancer, address) && !holds(secondBalancer, address) {
 		return
 	}
 

@@ -23,14 +23,13 @@ const keepalivedPackage = "keepalived"
 // VirtualAddress returns the address that moves between the load balancers, or an invalid one. That's the control
 // plane's address, or else a previous one. For example, the new address can be a name for it.
 func (lb *LoadBalancer) VirtualAddress() netip.Addr {
-	switch address := lb.virtualInFile(); {
-	case len(lb.Config.Hosts) < 2 || len(lb.Config.Staying()) == 0:
+	if len(lb.Config.Hosts) < 2 || len(lb.Config.Staying()) == 0 {
 		return netip.Addr{}
-	case !address.IsValid() && len(lb.Kept) > 0:
-		return lb.Kept[0]
-	default:
+	}
+	if address := lb.virtualInFile(); address.IsValid() || len(lb.Kept) == 0 {
 		return address
 	}
+	return lb.Kept[0]
 }
 
 // virtualInFile returns the address in the cluster file. It's invalid if that belongs to one of the load balancers, or

@@ -80,7 +80,7 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 		return Stage{}, false
 	}
 	if !g.hasSetUp() && slices.ContainsFunc(s.Hosts(), func(h health.Host) bool { return h.Bypasses }) {
-		return g.setUp(s), true
+		return setUpAll(s), true
 	}
 	stage := balancerStage(s)
 	stage.require(AddressIsUnneeded)

@@ -244,7 +244,7 @@ func setUpAll(s *health.Snapshot) Stage {
 	}
 	upgrading := slices.ContainsFunc(reachable(s), func(c controller) bool { return upgrades(c.Drift) })
 	// Like ha join, it can do without a load balancer that no longer serves clients.
-	if len(balancersDown(s)) > 0 && s.Etcd.HasQuorum() && !upgrading {
+	if len(balancersDown(s)) > 0 && s.Etcd.HasQuorum() && !upgrading && len(previousAddresses(s, reachable(s))) == 0 {
 		return grow(s, func(controller) bool { return true })
 	}
 	var postponed []worker

@@ -86,12 +86,40 @@ func TestNewAddress(t *testing.T) {
 		entry := fmt.Sprintf("- ssh: {address: %s,", s.host(balancers[0]).Address())
 		s.replaceIn("cluster.yaml", entry, "- reset: true\n      "+entry[2:])
 		s.says(s.apply(0, "--write-kubeconfig="), "Removed the load balancer")
-		if left := s.sh(balancers[0], "ls /etc/kubectl-ha 2>/dev/null; pidof haproxy keepalived || true"); left != "" {
-			t.Errorf("%s still has %s", balancers[0], left)
-		}
+		s.checkBalancerRemoved(balancers[0])
 		s.eventually("the API responds at the other load balancer", s.api().Ready)
 		s.says(s.apply(0, "--write-kubeconfig=", "--dry-run", "--exit-code"), "The cluster matches")
 	})
+}
+
+// TestNewExternalAddress replaces two HAProxy hosts and their virtual address with a load balancer that the user manages.
+func TestNewExternalAddress(t *testing.T) {
+	t.Parallel()
+	const third = "lb3"
+	s := externalSite(t, guide[0], secondBalancer+":haproxy", third+"=4.13:haproxy")
+	file := clusterFile{members: controller(guide[0]), balancers: []string{secondBalancer, third}, address: s.virtualAddress()}
+	s.write(file)
+	s.apply(0)
+
+	s.sh(loadBalancer, fmt.Sprintf("sed -i '/bind/a\\    server cp %s' /etc/haproxy/haproxy.cfg && systemctl reload haproxy",
+		s.host(guide[0]).Address()))
+	file.address = s.lbAddress()
+	s.write(file)
+	s.replaceIn("cluster.yaml", "- ssh:", "- reset: true\n      ssh:")
+	s.says(s.apply(1), "--release-address "+s.virtualAddress())
+	s.underLoad(func() { s.says(s.apply(0, "--release-address", s.virtualAddress()), "Removed the load balancer") })
+	for _, name := range file.balancers {
+		s.checkBalancerRemoved(name)
+	}
+	s.says(s.apply(0, "--dry-run", "--exit-code"), "The cluster matches")
+	s.status(0, "-f", s.path("cluster.yaml"), "--wait=30s")
+}
+
+func (s *site) checkBalancerRemoved(name string) {
+	s.t.Helper()
+	if left := s.sh(name, "ls /etc/kubectl-ha 2>/dev/null; pidof haproxy keepalived || true"); left != "" {
+		s.t.Errorf("%s still has %s", name, left)
+	}
 }
 
 // awaitListener reports whether an address has accepted a connection before the context ended.

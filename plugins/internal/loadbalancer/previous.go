@@ -52,7 +52,7 @@ func CheckNewAddress(ctx context.Context, cp *controlplane.Scope) []error {
 	address := cp.File.LoadBalancer.Address
 	err := machine.Each(ctx, cp.Hosts(), cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
 		if _, err := machine.Resolve(ctx, m.Conn, address); err != nil {
-			return fmt.Errorf("resolving the new address %s: %w", address, err)
+			return fmt.Errorf("resolving the new address %s: %w: add the name to DNS, or to /etc/hosts", address, err)
 		}
 		return nil
 	})

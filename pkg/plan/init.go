@@ -86,8 +86,11 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		active    = filter(bypassing, func(c controller) bool { return c.Service == "active" })
 		joining   = filter(except(controllers, seed), func(c controller) bool { return !isReady(c, stage.Scope.Members) })
 		peers     = withNewPeers(s, seed, controllers, members)
+		previous  = previousAddresses(s, members)
 	)
 	stage.checkRestarts(s, active, peers)
+	// HAProxy hosts have their own checks, which are enough if the cluster had no address before.
+	stage.requireIf(len(previous) > 0 || len(active) > 0 && len(s.Endpoint.Balancers) == 0, NewAddressIsOurs)
 	// Only a running etcd leads to members that aren't in the file, and only the API knows whether a stopped worker is
 	// out of service. In both cases, the rest is another stage.
 	membersUnknown := seed.Stored != nil && len(otherVoters(controllers, seed.Stored.Members)) > 0
@@ -108,9 +111,14 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	)
 	stage.addIf(!hasCA(seed), CreateCluster{one(seed)})
 	stage.addIf(hasCA(seed), StartControllers{stopped})
-	stage.add(ReservedServers, VirtualAddress)
+	stage.add(ReservedServers)
+	stage.addIf(len(previous) == 0, VirtualAddress)
 	stage.addIf(len(stopped.Hosts) > 0 || !seed.Serving(), AwaitAPI{Started: stopped.Hosts})
-	stage.add(AddExternalAddress{On: on(bypassing), Active: on(active).Hosts})
+	if change := (AddExternalAddress{On: on(bypassing), Active: on(active).Hosts}); len(previous) > 0 {
+		stage.changeAddress(s, members, change)
+	} else {
+		stage.add(change)
+	}
 	stage.addIf(hasCA(seed), APIService) // only clusters that once ran without externalAddress can need it
 	stage.add(
 		HealthCheckCertificate,
@@ -128,8 +136,9 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		ConfigMap,
 		Syncer,
 		AwaitWorkers{},
-		VerifyCluster{},
 	)
+	stage.addIf(len(previous) > 0, AwaitPods{From: previous})
+	stage.add(VerifyCluster{})
 	// A learner keeps its k0s.yaml, and can only be converted once it's a voter.
 	stage.Last = !slices.ContainsFunc(joining, func(c controller) bool {
 		return c.Bypasses && hasData(c) && !HostOf(c.Host).In(on(members).Hosts)

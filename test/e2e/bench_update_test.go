@@ -176,7 +176,7 @@ func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-ch
 	channel.SendRequest("exit-status", false, ssh.Marshal(exit))
 }
 
-func (r *replay) run(ctx context.Context, command, stdin, disguise func(string) string) (string, error) {
+func (r *replay) run(ctx context.Context, command, stdin string, disguise func(string) string) (string, error) {
 	const latency = 100 * time.Millisecond // of the network and the command
 	run, _ := r.outputs.LoadOrStore(command+stdin, sync.OnceValues(func() (string, error) {
 		return r.host.Exec(ctx, command, strings.NewReader(stdin))

@@ -18,7 +18,7 @@ trap 'labctl down' EXIT
 labctl up guide
 test/cluster-file.sh recordings "$k0s" | sed 's/name: recordings/name: prod/' >"$folder/cluster.yaml"
 
-record ha-init 'kubectl ha init -f cluster.yaml'
+record ha-apply 'kubectl ha apply -f cluster.yaml --yes'
 (sleep 5 && labctl freeze k0s-de-fra-1 && sleep 10 && labctl thaw k0s-de-fra-1) &
 record etcd-members -interrupt 26s 'kubectl ha etcd-members -f cluster.yaml --request-timeout 2s --watch'
 wait

@@ -26,8 +26,9 @@ type File struct {
 
 	secrets *strings.Replacer // see HideSecrets; nil if the file has no variables
 
-	rejected bool // the file has an invalid document that may be the load balancer's
-	noHosts  bool // the LoadBalancer document has no hosts
+	unsetInManifests Problems
+	rejected         bool // the file has an invalid document that may be the load balancer's
+	noHosts          bool // the LoadBalancer document has no hosts
 }
 
 // Source has a cluster file's name, and everything outside the file that it can refer to.
@@ -202,7 +203,7 @@ type parser struct {
 // documents parses all documents of the file.
 func (p *parser) documents(docs []*yaml.Node) {
 	var clusters, balancers, k0sConfigs, pins, manifests []value
-	for _, doc := range docs {
+	for i, doc := range docs {
 		v := p.value("", doc.Line, doc)
 		if doc.Kind != yaml.MappingNode {
 			v.fail("a document must contain fields, but is %s: start it with apiVersion and kind", v.kind())
@@ -219,6 +220,11 @@ func (p *parser) documents(docs []*yaml.Node) {
 			k0sConfigs = append(k0sConfigs, v)
 		case otherKind:
 			manifests = append(manifests, v)
+			for _, u := range p.unset {
+				if u.Line >= doc.Line && (i == len(docs)-1 || u.Line < docs[i+1].Line) {
+					p.file.unsetInManifests = append(p.file.unsetInManifests, u)
+				}
+			}
 		}
 	}
 	p.file.rejected = len(p.problems) > 0

@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 	"strings"
 )
 
@@ -42,4 +43,13 @@ func (p *parser) manifests(docs []value) {
 	for _, doc := range docs {
 		add(doc)
 	}
+}
+
+// CheckManifests returns Problems if a manifest has a variable that isn't set. Its empty value would replace what's in
+// the cluster, such as a password. Only commands that apply the manifests need this check.
+func (f *File) CheckManifests() error {
+	if len(f.unsetInManifests) == 0 {
+		return nil
+	}
+	return f.layout.locate(slices.Clone(f.unsetInManifests))
 }

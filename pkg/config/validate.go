@@ -23,7 +23,14 @@ func Validate(texts []Text, balancers ...string) (warnings []string, err error) 
 		return nil, err
 	}
 	warnings = slices.DeleteFunc(f.Warnings, hasStandIn)
-	if problems = slices.DeleteFunc(problems, func(p Problem) bool { return hasStandIn(p.Message) }); len(problems) > 0 {
+	problems = slices.DeleteFunc(problems, func(p Problem) bool { return hasStandIn(p.Message) })
+	for i, text := range warnings {
+		warnings[i] = f.HideSecrets(text)
+	}
+	for i, p := range problems {
+		problems[i].Message = f.HideSecrets(p.Message)
+	}
+	if len(problems) > 0 {
 		return warnings, problems
 	}
 	return warnings, nil

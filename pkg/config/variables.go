@@ -50,7 +50,7 @@ func (r *reader) findSecrets(docs []*yaml.Node) *strings.Replacer {
 	}
 	var public strings.Builder
 	eachScalar(&yaml.Node{Content: docs}, "", func(path string, n *yaml.Node) {
-		if publicFields.MatchString(path) {
+		if !r.standIns && publicFields.MatchString(path) { // a pull request must not make Validate print a variable
 			public.WriteString(n.Value + "\n")
 			delete(r.written, n)
 		}

@@ -254,7 +254,8 @@ func (id Identity) Kubeconfig(ca, host string) Ownership {
 	switch {
 	case !id.HasCA(ca):
 		return Foreign
-	case !address.IsLoopback() && id.HasController(address.Unmap()), slices.ContainsFunc(id.listed(), servesHost):
+	case !address.IsLoopback() && id.HasController(address.Unmap()), slices.ContainsFunc(id.listed(), servesHost),
+		slices.Contains(id.address.Kept, host): // a controller's certificate has it
 		return Ours
 	}
 	return Elsewhere

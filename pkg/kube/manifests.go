@@ -34,12 +34,16 @@ func ParseManifests[T ~[]byte](texts []T) ([]Manifest, error) {
 			return nil, fmt.Errorf("manifest %d in the cluster file isn't an object: check its apiVersion and kind", i+1)
 		}
 	}
-	rank := func(m Manifest) int {
-		return -slices.Index([]string{"Namespace", "CustomResourceDefinition"}, m.object.GetKind())
-	}
-	slices.SortStableFunc(manifests, func(a, b Manifest) int { return rank(a) - rank(b) })
+	slices.SortStableFunc(manifests, func(a, b Manifest) int { return b.priority() - a.priority() })
 	return manifests, nil
 }
+
+func (m Manifest) priority() int {
+	return 1 + slices.Index([]string{"Namespace", "CustomResourceDefinition"}, m.object.GetKind())
+}
+
+// IsPrerequisite reports whether other manifests may need this one: it's a namespace or a CRD.
+func (m Manifest) IsPrerequisite() bool { return m.priority() > 0 }
 
 // ErrNotServed means that the API doesn't have a manifest's kind or namespace, or not yet.
 var ErrNotServed = errors.New("the cluster doesn't have its kind or its namespace")
@@ -67,6 +71,17 @@ func (a *Applier) Differs(ctx context.Context, m Manifest) (bool, error) {
 	options := metav1.ApplyOptions{FieldManager: manifestManager, Force: true, DryRun: []string{metav1.DryRunAll}}
 	after, err := client.Apply(ctx, object.GetName(), object, options)
 	return err != nil || !exists || !sameContent(before, after), m.explain(err)
+}
+
+// Lacks reports whether the cluster doesn't have a manifest's object. If there's an error, the result is true.
+func (a *Applier) Lacks(ctx context.Context, m Manifest) (bool, error) {
+	client, object, err := a.clientFor(m)
+	if err == nil {
+		if _, err = client.Get(ctx, object.GetName(), metav1.GetOptions{}); apierrors.IsNotFound(err) {
+			return true, nil
+		}
+	}
+	return err != nil, m.explain(err)
 }
 
 // ApplyManifest creates or updates an object by server-side apply. It takes over fields that others have set.

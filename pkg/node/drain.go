@@ -113,15 +113,25 @@ func (l lines) Write(p []byte) (int, error) {
 // Pods lists the pods that a drain would evict, as "namespace/name". If some pods prevent the drain, the error names
 // them and the flag that allows it.
 func (d *Drainer) Pods(ctx context.Context) ([]string, error) {
-	list, errs := d.helper(ctx, 0).GetPodsForDeletion(d.Name)
-	if len(errs) > 0 {
-		return nil, fmt.Errorf("draining %s: %w", d.Name, errors.Join(errs...))
+	list, err := d.podsToEvict(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("draining %s: %w", d.Name, err)
 	}
 	var names []string
 	for _, pod := range list.Pods() {
 		names = append(names, pod.Namespace+"/"+pod.Name)
 	}
 	return names, nil
+}
+
+// podsToEvict ignores the selector if the taint evicts all pods anyway. Otherwise, nothing would protect the others.
+func (d *Drainer) podsToEvict(ctx context.Context) (*drain.PodDeleteList, error) {
+	helper := d.helper(ctx, 0)
+	if strings.HasSuffix(d.Options.Taint, ":"+string(corev1.TaintEffectNoExecute)) {
+		helper.PodSelector = ""
+	}
+	list, errs := helper.GetPodsForDeletion(d.Name)
+	return list, errors.Join(errs...)
 }
 
 // cordonAnnotation marks the Nodes that Cordon has cordoned. After an interruption, it tells them from those that the
@@ -158,14 +168,12 @@ func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev
 
 // Drain evicts the pods, and waits until they're deleted.
 func (d *Drainer) Drain(ctx context.Context, timeout time.Duration) error {
-	helper := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout))
-	list, errs := helper.GetPodsForDeletion(d.Name)
-	err := errors.Join(errs...)
+	list, err := d.podsToEvict(ctx)
 	if err == nil && d.Options.Taint != "" { // only now, because it would also evict the pods that prevent the drain
 		err = d.update(ctx, "tainting", d.addTaint)
 	}
 	if err == nil {
-		err = helper.DeleteOrEvictPods(list.Pods())
+		err = d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(list.Pods())
 	}
 	if err != nil {
 		return fmt.Errorf("draining %s: %w", d.Name, err)

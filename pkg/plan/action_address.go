@@ -4,8 +4,8 @@ import "slices"
 
 // This file has the actions for a new address of the control plane. AddExternalAddress makes the controllers use it.
 
-// addressesAsSubjects returns addresses as the subjects of a consequence.
-func addressesAsSubjects(addresses []string) []Host {
+// namesAsSubjects returns addresses as the subjects of a consequence.
+func namesAsSubjects(addresses []string) []Host {
 	subjects := make([]Host, len(addresses))
 	for i, address := range addresses {
 		subjects[i] = Host{ID: address, Name: address}
@@ -36,7 +36,7 @@ type AwaitNewAddress struct {
 func (a AwaitNewAddress) Describe() Description {
 	return Description{ID: "await-address", Title: "Check the new address", Consequences: []Consequence{{
 		NoRisk, "The control plane's address changes from %s to " + a.To + ". k0s replaces the pods of kube-proxy and " +
-			"konnectivity.", addressesAsSubjects(a.From),
+			"konnectivity.", namesAsSubjects(a.From),
 	}}}
 }
 
@@ -65,12 +65,16 @@ func (AwaitPods) Describe() Description {
 }
 
 // ReleasePrevious makes the load balancers stop assigning previous virtual addresses.
-type ReleasePrevious struct{ Addresses []string }
+type ReleasePrevious struct {
+	Addresses []string
+	Unlisted  []string // Nodes that aren't in the cluster file
+}
 
 // Describe implements Action.
 func (a ReleasePrevious) Describe() Description {
 	return Description{ID: "release-previous", Title: "Release the previous address", Consequences: []Consequence{
-		{NoRisk, "Clients that still use %s will no longer reach the API.", addressesAsSubjects(a.Addresses)},
+		{NoRisk, "Clients that still use %s will no longer reach the API.", namesAsSubjects(a.Addresses)},
+		{NoRisk, "That includes the kubelets of %s, unless you've changed their kubelet.conf.", namesAsSubjects(a.Unlisted)},
 	}}
 }
 

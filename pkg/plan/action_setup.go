@@ -301,7 +301,8 @@ const (
 	Syncer
 	SyncerLabels
 	FileEntries
-	Manifests // the cluster file's documents of other kinds
+	Manifests    // the cluster file's documents of other kinds
+	NewManifests // only those whose objects don't exist
 )
 
 // Describe implements Action.
@@ -324,6 +325,7 @@ func (part Configure) Describe() Description {
 		SyncerLabels:           {"label-nodes", "Label the Nodes for the syncer"},
 		FileEntries:            {"add-to-file", "Add them to the cluster file"},
 		Manifests:              {"apply-manifests", "Apply the manifests"},
+		NewManifests:           {"create-objects", "Create the objects in the manifests"},
 	}[part]
 	return Description{ID: texts[0], Title: texts[1]}
 }

@@ -157,6 +157,7 @@ type UpdateControllers struct {
 	Restarting
 	Losses
 	Drain []Host // lose their kubelets; they're only drained if their Nodes are ready by then
+	Taint Taint  // for these Nodes
 }
 
 // Describe implements Action.

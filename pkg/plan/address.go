@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -73,10 +74,32 @@ func (stage *Stage) changeAddress(s *health.Snapshot, members []controller, chan
 	stage.addIf(len(members) == 1, MoveKubeconfigs{From: previous})
 }
 
-// releaseAddresses ends the use of previous virtual addresses, once the cluster's own clients have moved.
+// releasable returns the addresses that keep working although the cluster file no longer has them.
+func releasable(s *health.Snapshot) []string {
+	return slices.Concat(s.Address.Kept, s.Drift.UnlistedSANs)
+}
+
+// warnOfAddresses names the addresses that only --release-address removes, and those for which that flag does nothing.
+func (g Apply) warnOfAddresses(stage *Stage, s *health.Snapshot) {
+	if len(g.done) > 0 {
+		return
+	}
+	if sans := filter(s.Drift.UnlistedSANs, func(san string) bool { return !slices.Contains(g.Release, san) }); len(sans) > 0 {
+		stage.warn(fmt.Sprintf("keeping the SANs that aren't in the cluster file, because clients may use them: to remove "+
+			"them, run `%s`", s.Selection.Suggest("kubectl ha apply --release-address "+strings.Join(sans, ","))))
+	}
+	for _, address := range g.Release {
+		if !slices.Contains(releasable(s), address) {
+			stage.warn(address + " isn't a previous address, or the cluster file still has it: nothing to release")
+		}
+	}
+}
+
+// releaseAddresses ends the use of previous addresses, once the cluster's own clients have moved. The update that follows
+// removes them from the certificates.
 func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
-	released := filter(s.Address.Kept, func(address string) bool { return slices.Contains(g.Release, address) })
-	if len(released) == 0 {
+	released := filter(g.Release, func(address string) bool { return slices.Contains(releasable(s), address) })
+	if _, done := Find[ReleasePrevious](g.done); done || len(released) == 0 {
 		return Stage{}, false
 	}
 	if !g.hasSetUp() && slices.ContainsFunc(s.Hosts(), func(h health.Host) bool { return h.Bypasses }) {
@@ -85,7 +108,8 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 	stage := balancerStage(s)
 	stage.require(AddressIsUnneeded)
 	stage.refuse(workersAt(s, released)...)
-	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released}, ReleasePrevious{released})
+	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released})
+	stage.add(ReleasePrevious{Addresses: released, Unlisted: unlistedNodes(s)})
 	return stage, true
 }
 
@@ -126,19 +150,28 @@ func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
 		return stage, true
 	}
 	stage.require(BalancerCanLeave)
-	stage.addIf(len(s.Endpoint.Balancers) == 1, DetachBalancers{})
+	own := ownAddresses(s, leaving[0])
+	stage.refuse(slices.Concat(checkBalancersAreOurs(s.Identity(), leaving[:1]), workersAt(s, own))...)
+	stage.add(AwaitPods{From: own, Required: true})
+	stage.addIf(len(s.Endpoint.Balancers) == 1 && s.Objects.OwnSyncer, RemoveSyncer{})
 	stage.add(TakeOutBalancer{On: b}, RevokeSyncer{On: b}, ReleaseAddress{On: b}, RemoveBlock{b}, RemoveCheckCertificate{b})
 	return stage, true
 }
 
-// whyStays returns why clients may still need a load balancer with `reset: true`, or "".
-func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
+// ownAddresses returns the addresses that stop working with a load balancer.
+func ownAddresses(s *health.Snapshot, b health.LoadBalancer) []string {
 	own := []string{b.Target}
 	for _, address := range b.Addresses {
-		if text := address.String(); text != s.Address.Host && !slices.Contains(s.Address.Kept, text) {
+		if text := address.String(); text != s.Address.Host && !slices.Contains(slices.Concat(s.Address.Kept, own), text) {
 			own = append(own, text)
 		}
 	}
+	return own
+}
+
+// whyStays returns why clients may still need a load balancer with `reset: true`, or "".
+func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
+	own, independent := ownAddresses(s, b), slices.Concat(s.Address.Kept, g.Release)
 	change, _ := Find[AwaitNewAddress](g.done)
 	othersStay := slices.ContainsFunc(s.Endpoint.Balancers, func(other health.LoadBalancer) bool { return !other.Leaving })
 	usesIt := func(w worker) bool { server, _ := kube.ServerHost(w.Server); return slices.Contains(own, server) }
@@ -146,7 +179,7 @@ func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
 	case !othersStay && len(s.Address.Kept) > 0:
 		return fmt.Sprintf("%s stays, because clients may still use %s: once they've moved, run `%s`", b.ID,
 			s.Address.Kept[0], s.Selection.Suggest("kubectl ha apply --release-address "+s.Address.Kept[0]))
-	case slices.ContainsFunc(change.From, func(from string) bool { return !slices.Contains(s.Address.Kept, from) }):
+	case slices.ContainsFunc(change.From, func(from string) bool { return !slices.Contains(independent, from) }):
 		return fmt.Sprintf("%s stays for now, because clients may still reach it at %s: let them move to %s", b.ID,
 			health.List(change.From), change.To)
 	case slices.ContainsFunc(s.Workers, func(w worker) bool { return w.Starts() && usesIt(w) }):

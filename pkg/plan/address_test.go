@@ -53,6 +53,11 @@ func TestApplyANewAddress(t *testing.T) {
 		"a load balancer leaves": {3, 0, func(d draft) { d.finishAddress(); d.replaceBalancer() }, []string{
 			"assign-address", "stage 2", "hand-over-address(lb1)", "remove-block(lb1)", "stage 3", "assign-address", "!incomplete",
 		}},
+		"a worker may use its own address": {3, 0, func(d draft) {
+			d.finishAddress()
+			d.replaceBalancer()
+			d.Workers[0].SSH = noRoute("w1")
+		}, []string{"may still use", "!remove-block"}},
 		"clients may use its own address": {3, 0, func(d draft) { edit(d); d.replaceBalancer(); d.Address.Kept = nil },
 			[]string{"incomplete", "lb1 stays for now", "!remove-block"}},
 		"the last one has the previous address": {3, 0, func(d draft) { d.finishAddress(); d.Endpoint.Balancers[0].Leaving = true },
@@ -62,7 +67,12 @@ func TestApplyANewAddress(t *testing.T) {
 	goalCases{"only ha apply changes it": {3, 0, edit, []string{refusal}}}.run(t, Init{})
 
 	goalCases{
-		"release":            {3, 0, draft.finishAddress, []string{"await-pods", "release-previous", "affects(" + oldAddress}},
+		"release": {3, 0, draft.finishAddress, []string{"await-pods", "release-previous", "affects(" + oldAddress}},
+		"the update removes it from the certificates": withDrift(func(d draft) {
+			d.Drift.UnlistedSANs = []string{oldAddress}
+			d.cp(1).Drift.Changes = []string{"spec.api.sans"}
+		}, "release-previous", "update-controllers(cp1)", "!warn:"),
+		"it's unknown":       withDrift(func(draft) {}, "nothing to release", "!release-previous"),
 		"workers move first": {3, 0, edit, []string{"repoint-workers(w1)", "stage 2", "release-previous"}},
 		"a worker may still use it": {3, 0, func(d draft) { d.finishAddress(); d.Workers[0].SSH = noRoute("w1") },
 			[]string{"refuse: w1", "may still use"}},

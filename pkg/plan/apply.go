@@ -17,7 +17,7 @@ type Apply struct {
 	SkipDrain        bool
 	SkipSnapshot     bool
 	AllowUnreachable bool     // see EjectOptions
-	Release          []string // previous virtual addresses that clients no longer need
+	Release          []string // previous addresses and SANs that clients no longer need; see ipaddr.Canonical
 
 	done Plan // the stages that the command has run
 }
@@ -47,16 +47,16 @@ func (g Apply) next(s *health.Snapshot) Stage {
 		g.setUpFirst,
 		g.removeController,
 		g.removeWorker,
+		g.releaseAddresses,
 		g.updateOnce,
 		g.joinPostponedWorkers,
-		g.releaseAddresses,
 		g.removeBalancer,
 	} {
 		if stage, needed := consider(s); needed {
 			return g.complete(s, stage, false)
 		}
 	}
-	return g.complete(s, withManifests(s, setUpAll(s)), true)
+	return g.complete(s, withManifests(s, setUpAll(s), Manifests), true)
 }
 
 // complete makes a stage a part of this goal. If nothing else is needed, the stage ends the plan.
@@ -64,7 +64,7 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 	stage.Last = stage.Last && nothingElse
 	stage.Diffs, stage.NeedsRest = diffsOf(s), s.Etcd.HasQuorum()
 	stage.warnOfUnlistedNodes(s)
-	stage.warnOfUnlistedSANs(s)
+	g.warnOfAddresses(&stage, s)
 	if stage.Incomplete = nil; stage.Last {
 		stage.Incomplete = append(remainingDifferences(s, stage), g.remainingBalancers(s)...)
 	}
@@ -105,6 +105,12 @@ func missingControllers(s *health.Snapshot) []error {
 
 // warnOfUnlistedNodes names the Nodes that belong to no host in the cluster file.
 func (stage *Stage) warnOfUnlistedNodes(s *health.Snapshot) {
+	if names := unlistedNodes(s); len(names) > 0 {
+		stage.warn("leaving alone the Nodes that aren't in the cluster file: " + health.List(names))
+	}
+}
+
+func unlistedNodes(s *health.Snapshot) []string {
 	hosts := s.Hosts()
 	var names []string
 	for _, n := range s.Objects.Nodes {
@@ -114,9 +120,7 @@ func (stage *Stage) warnOfUnlistedNodes(s *health.Snapshot) {
 			names = append(names, n.Name)
 		}
 	}
-	if len(names) > 0 {
-		stage.warn("leaving alone the Nodes that aren't in the cluster file: " + health.List(names))
-	}
+	return names
 }
 
 // removeBrokenController removes a controller before others join, because it counts toward the quorum. It also

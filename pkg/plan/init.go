@@ -9,14 +9,14 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
-// Init is the goal of ha init: the hosts and the load balancer in the cluster file form a cluster. Running hosts keep
-// their settings.
+// Init is the goal of ha init: the hosts and the load balancer in the cluster file form a cluster. Running hosts and
+// existing objects keep their settings.
 type Init struct{}
 
 func (Init) next(s *health.Snapshot) Stage {
 	stage := refuse(obstacles(s, "init")...)
 	if len(stage.Problems) == 0 {
-		stage = withManifests(s, setUp(s, nil))
+		stage = withManifests(s, setUp(s, nil), NewManifests)
 		stage.require(KubeconfigIsOurs)
 		stage.requireIf(len(stage.Problems) == 0, SettingsMatch)
 	}
@@ -153,9 +153,10 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 // withManifests adds the cluster file's manifests to a stage of setUp that ends a plan. In an earlier stage, the API may
 // still be too old for them. They come before the syncer, because they may have the network plugin. A restore doesn't
 // apply them: it has to bring back the backup's objects, and must not fail because of a manifest.
-func withManifests(s *health.Snapshot, stage Stage) Stage {
-	if i := slices.Index(stage.Actions, Action(Syncer)); i >= 0 && stage.Last && s.Options.HasManifests {
-		stage.Actions = slices.Insert(stage.Actions, i, Action(Manifests))
+func withManifests(s *health.Snapshot, stage Stage, manifests Action) Stage {
+	needsNetwork := func(a Action) bool { return a == Action(Syncer) || a == Action(AwaitWorkers{}) }
+	if i := slices.IndexFunc(stage.Actions, needsNetwork); i >= 0 && stage.Last && s.Options.HasManifests {
+		stage.Actions = slices.Insert(stage.Actions, i, manifests)
 	}
 	return stage
 }

@@ -33,14 +33,14 @@ func TestOnlyATaintThatEvictsIsAConsequence(t *testing.T) {
 }
 
 func TestManifestsAreInTheLastStage(t *testing.T) {
-	for _, goal := range []Goal{Init{}, Apply{}} {
+	for manifests, goal := range map[Action]Goal{NewManifests: Init{}, Manifests: Apply{}} {
 		for _, has := range []bool{false, true} {
 			d := healthyDraft(3, 0)
 			d.changeVersion()
 			d.Options.HasManifests = has
 			p := Make(d.Snapshot, goal)
 			for i, stage := range p {
-				if slices.Contains(stage.Actions, Action(Manifests)) != (has && i == len(p)-1) {
+				if slices.Contains(stage.Actions, manifests) != (has && i == len(p)-1) {
 					t.Errorf("%T, %t: got %s", goal, has, outlinePlan(p))
 				}
 			}

@@ -53,7 +53,7 @@ func (g Apply) update(s *health.Snapshot) Stage {
 		}
 		drained = filter(workers, func(w worker) bool { return upgrades(w.Drift) && w.Drift.Running && !g.SkipDrain })
 		emptied = filter(controllers, func(c controller) bool { return c.Drift.LosesNode && !g.SkipDrain })
-		restart = UpdateControllers{Restarting: restartOf(s, controllers), Drain: on(emptied).Hosts}
+		restart = UpdateControllers{Restarting: restartOf(s, controllers), Drain: on(emptied).Hosts, Taint: taintFor(s, true)}
 		object  = UpdateClusterConfig{Losses: lossesOf(s, voters, controllers)}
 	)
 	if !objectDiffers(s) {
@@ -88,15 +88,6 @@ func (g Apply) update(s *health.Snapshot) Stage {
 			WorkersCanDrain)
 	}
 	return stage
-}
-
-// warnOfUnlistedSANs names the SANs that no update removes. One may be a previous address of the control plane.
-func (stage *Stage) warnOfUnlistedSANs(s *health.Snapshot) {
-	if sans := s.Drift.UnlistedSANs; len(sans) > 0 {
-		stage.warn(fmt.Sprintf("keeping the SANs that aren't in the cluster file, because clients may use them: %s: to "+
-			"remove them, edit %s on each controller, and run `%s`", health.List(sans), k0s.ConfigPath,
-			s.Selection.Suggest("kubectl ha restart")))
-	}
 }
 
 // chooseUpdatedWorkers returns the workers that can be updated now. One worker must not block all other hosts.

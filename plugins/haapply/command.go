@@ -20,8 +20,8 @@ the load balancers and the syncer. It never edits the file, and only exits with 
 
 To remove a host, add "reset: true" to its entry. That deletes k0s's data there, so a script needs --delete-data.
 
-If you change the control plane's address, the previous one keeps working. Once all clients have moved, free a previous
-virtual address with --release-address.
+If you change the control plane's address, the previous one keeps working. Once all clients have moved, remove it with
+--release-address.
 
 If k0s doesn't work with its new settings, that host goes back, and the command stops. If you interrupt the command, run
 it again.`

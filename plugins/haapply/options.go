@@ -4,14 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
-	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -33,7 +32,7 @@ type Options struct {
 	Snapshot          string // path on this machine
 	SkipSnapshot      bool
 	ConfirmedReleases []string
-	ReleaseAddresses  []net.IP
+	ReleaseAddresses  []string
 	Output            string // of a dry run: empty or "json"
 	ExitCode          bool
 	Plan              string // path of a reviewed plan
@@ -58,8 +57,8 @@ func (o *Options) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.AllowUnreachable, "allow-unreachable", false,
 		"remove a host even if it runs, but SSH fails; then reset it yourself")
 	flags.StringVarP(&o.Output, "output", "o", "", "output format: json, for the plan of --dry-run")
-	flags.IPSliceVar(&o.ReleaseAddresses, "release-address", nil,
-		"stop assigning this previous virtual `address`, once no client uses it")
+	flags.StringSliceVar(&o.ReleaseAddresses, "release-address", nil,
+		"remove a previous `address` or SAN from the load balancers and the certificates")
 	flags.BoolVar(&o.ExitCode, "exit-code", false, "with --dry-run, exit with 5 if the cluster doesn't match the file")
 	flags.StringVar(&o.Plan, "plan", "", "refuse to do anything that isn't in this plan from --dry-run -o json")
 }
@@ -82,6 +81,9 @@ func (o *Options) Complete() (err error) {
 	if err := o.Options.Complete(); err != nil {
 		return err
 	}
+	if err := o.Cluster.CheckManifests(); err != nil {
+		return err
+	}
 	o.UseDrainOptions(&o.DrainFlags)
 	o.ComparesHosts = true
 	o.NotAwaited = func(c health.Controller) bool { return c.Leaving && c.MemberID == 0 }
@@ -100,7 +102,7 @@ func (o *Options) Run(ctx context.Context) error {
 		Began: time.Now(), SkipDrain: o.SkipDrain, SkipSnapshot: o.SkipSnapshot, AllowUnreachable: o.AllowUnreachable,
 	}
 	for _, address := range o.ReleaseAddresses {
-		goal.Release = append(goal.Release, address.String())
+		goal.Release = append(goal.Release, ipaddr.Canonical(address))
 	}
 	k := o.KubeconfigFile(o.KubeconfigFlags)
 	o.Kubeconfigs = []string{k.Path}
@@ -109,12 +111,6 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	defer hosts.Close()
-
-	for _, address := range goal.Release {
-		if !slices.Contains(hosts.State().Address.Kept, address) {
-			hosts.Settings.Report.Warn(address + " isn't a previous virtual address of the load balancers: nothing to release")
-		}
-	}
 
 	// A pipeline must not find an admin's key in its folder, or a change in every plan.
 	if ca := hosts.State().CA(); ca != "" && !o.Changed("write-kubeconfig") && !o.MergeKubeconfig &&

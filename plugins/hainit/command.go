@@ -38,7 +38,7 @@ const example = `  # Set up the hosts in cluster.yaml
 func New(streams genericiooptions.IOStreams) *cobra.Command {
 	o := newOptions(streams)
 	return cli.NewCommand(o.addFlags, &cobra.Command{
-		Use:     "init -f FILE",
+		Use:     "init [-f FILE]",
 		Short:   "Set up a highly available k0s control plane behind HAProxy",
 		Long:    long,
 		Example: example,

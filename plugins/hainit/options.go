@@ -44,6 +44,9 @@ func (o *Options) Validate() error {
 
 // Run runs the command.
 func (o *Options) Run(ctx context.Context) error {
+	if err := o.Cluster.CheckManifests(); err != nil {
+		return err
+	}
 	k := o.KubeconfigFile(o.KubeconfigFlags)
 	o.Kubeconfigs = []string{k.Path}
 	hosts, err := observe.Connect(ctx, &o.Options)

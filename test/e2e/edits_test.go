@@ -99,7 +99,9 @@ func TestEdits(t *testing.T) {
 	})
 	run("a removed SAN", func(s *site) {
 		s.sh(last, `sed -i 's/^\( *\)- '`+s.lbAddress()+`'$/&\n\1- old.example/' /etc/k0s/k0s.yaml`)
-		s.says(s.apply(0, "--dry-run"), "keeping the SANs", "old.example")
+		s.says(s.apply(0, "--dry-run"), "--release-address old.example")
+		s.says(s.apply(0, "--release-address", "old.example"), "restart on "+last)
+		s.sh(last, "! grep old.example /etc/k0s/k0s.yaml")
 	})
 	for _, e := range s.edits() {
 		run(e.name, func(s *site) {

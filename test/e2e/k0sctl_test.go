@@ -121,9 +121,11 @@ func TestFolderFromK0sctl(t *testing.T) {
 			strings.Contains(r.stdout+r.stderr, "314159") {
 			t.Error("the plan must only have the changed objects, and no data")
 		}
-		s.withPassword(second, 0, "apply -f lab --yes")
-		if data, err := s.api().SecretData(t.Context(), "app", "login"); err != nil || string(data["password"]) != second {
-			t.Errorf("got %q, %v", data, err)
+		for _, c := range [][2]string{{"init", first}, {"apply", second}} { // ha init leaves existing objects alone
+			s.withPassword(second, 0, c[0]+" -f lab --yes")
+			if data, err := s.api().SecretData(t.Context(), "app", "login"); err != nil || string(data["password"]) != c[1] {
+				t.Errorf("ha %s: got %q, %v", c[0], data, err)
+			}
 		}
 	})
 	t.Run("a changed worker", func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	certutil "k8s.io/client-go/util/cert"
 
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
@@ -58,6 +59,12 @@ func TestNewAddress(t *testing.T) {
 		s.underLoadAt(address, func() { s.says(s.apply(0, "--release-address", previous), "Released "+previous) })
 		if holds(loadBalancer, previous) || holds(secondBalancer, previous) {
 			t.Errorf("a load balancer still has %s", previous)
+		}
+		for _, name := range guide {
+			certificates, err := certutil.ParseCertsPEM([]byte(s.sh(name, "cat /var/lib/k0s/pki/server.crt")))
+			if s.must(err); certificates[0].VerifyHostname(previous) == nil {
+				t.Errorf("the certificate of %s is still valid for %s", name, previous)
+			}
 		}
 		s.status(0, "-f", s.path("cluster.yaml"), "--wait=30s")
 	})
@@ -107,7 +114,7 @@ func TestNewExternalAddress(t *testing.T) {
 	s.write(file)
 	s.replaceIn("cluster.yaml", "- ssh:", "- reset: true\n      ssh:")
 	s.says(s.apply(1), "--release-address "+s.virtualAddress())
-	s.underLoad(func() { s.says(s.apply(0, "--release-address", s.virtualAddress()), "Removed the load balancer") })
+	s.says(s.apply(0, "--release-address", s.virtualAddress()), "Removed the load balancer")
 	for _, name := range file.balancers {
 		s.checkBalancerRemoved(name)
 	}

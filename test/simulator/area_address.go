@@ -101,6 +101,8 @@ func (r *run) executeAddress(action plan.Action) error {
 				}
 			})
 		})
+	case plan.RemoveSyncer:
+		return r.write("delete the syncer", func(s *state) { s.syncer = nil })
 	case plan.TakeOutBalancer:
 		return r.each(r.hostsOf(a.Hosts), r.ask) // plan.ReleaseAddress moves the address
 	}

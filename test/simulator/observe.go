@@ -320,6 +320,7 @@ func (r *run) observeObjects(api *host) *health.Objects {
 			DrainedBy: m.mark,
 		})
 	}
+	o.OwnSyncer = len(d.syncer) > 0
 	for _, lb := range d.syncer {
 		o.Syncer = append(o.Syncer, kube.SyncerStatus{LoadBalancer: lb.address.String(), Result: kube.SyncerSuccess})
 	}

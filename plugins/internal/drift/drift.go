@@ -16,6 +16,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
@@ -79,8 +80,9 @@ func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
 	return d, errors.Join(append(errs, d.CompareObject(ctx, cp.Timeout))...)
 }
 
-// CompareHosts is the part of Compare that doesn't need the API. It doesn't read again what's already known.
-func CompareHosts(ctx context.Context, cp *controlplane.Scope, known Known) *Drift {
+// CompareHosts is the part of Compare that doesn't need the API. It doesn't read again what's already known. For
+// the released SANs, see k0sconfig.Desired.
+func CompareHosts(ctx context.Context, cp *controlplane.Scope, known Known, released ...string) *Drift {
 	d, version := &Drift{}, ""
 	id := cp.State.Identity()
 	for _, m := range cp.Controllers() {
@@ -88,7 +90,7 @@ func CompareHosts(ctx context.Context, cp *controlplane.Scope, known Known) *Dri
 			version = m.Facts.K0sVersion
 			d.Controllers = append(d.Controllers, &Update{
 				Machine: m.Machine, Install: m.Installation("", k0sconfig.InstallFlags(cp)...),
-				Controller: m, Config: k0sconfig.Desired(cp, m),
+				Controller: m, Config: k0sconfig.Desired(cp, m, released...),
 			})
 		}
 	}
@@ -140,6 +142,11 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples, known Know
 	if u.Controller != nil {
 		if u.Fields, err = u.compareConfig(ctx, u.Config, u.Controller.Config); err != nil {
 			return err
+		}
+		for _, san := range u.Controller.Config.SANs() { // the comparison ignores these
+			if !slices.ContainsFunc(u.Config.SANs(), func(kept string) bool { return ipaddr.Same(kept, san) }) {
+				u.Fields = append(u.Fields, config.Change{Path: "spec.api.sans", Before: san})
+			}
 		}
 	}
 	if u.dynamic() {

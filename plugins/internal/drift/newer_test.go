@@ -11,7 +11,7 @@ func TestNewerOnlyNamesImpossibleDowngrades(t *testing.T) {
 	const v34, v35, v36 = "v1.34.0+k0s.0", "v1.35.0+k0s.0", "v1.36.0+k0s.0"
 	controller := func(running, previous, wanted string) *Update {
 		service := k0s.Service{Version: running, PreviousVersion: previous}
-		return &Update{Controller: new(controlplane.Controller), Service: service, Upgrade: wanted}
+		return &Update{Controller: new(controlplane.Controller), Installed: Installed{Service: service, Upgrade: wanted}}
 	}
 	for name, c := range map[string]struct {
 		hosts []*Update

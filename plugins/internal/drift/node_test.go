@@ -75,8 +75,9 @@ func describeNode(n *corev1.Node) string { return fmt.Sprint(n.Labels, n.Spec.Ta
 // compare returns the update of a worker's Node, if there's one.
 func compare(n *corev1.Node, previous, wanted string) []*NodeUpdate {
 	d := &Drift{Workers: []*Update{{
-		Machine: &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: n.Name}},
-		Service: k0s.Service{Args: strings.Fields(previous)}, Install: k0s.Install{Flags: strings.Fields(wanted)},
+		Machine:   &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker, Hostname: n.Name}},
+		Installed: Installed{Service: k0s.Service{Args: strings.Fields(previous)}},
+		Install:   k0s.Install{Flags: strings.Fields(wanted)},
 	}}}
 	d.CompareNodes([]kube.Node{kube.NodeOf(n.DeepCopy())})
 	return d.Nodes
@@ -105,7 +106,8 @@ func TestFormerNode(t *testing.T) {
 			Entry: &config.HostEntry{Role: config.RoleController, Hostname: c.hostname},
 			Facts: &host.Facts{Hostname: "cp1", Addresses: []netip.Addr{own}, K0sArgs: args},
 		}
-		u := &Update{Machine: m, Controller: &controlplane.Controller{Machine: m}, Service: k0s.Service{Args: args}}
+		u := &Update{Machine: m, Controller: &controlplane.Controller{Machine: m}}
+		u.Service.Args = args
 		if got := u.formerNode(c.nodes); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

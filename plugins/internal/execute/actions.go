@@ -289,7 +289,9 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 	case plan.SyncerLabels:
 		return syncerinstall.LabelNodes(cp)
 	case plan.Manifests:
-		return applyManifests(cp)
+		return applyManifests(cp, (*kube.Applier).Differs)
+	case plan.NewManifests:
+		return applyManifests(cp, (*kube.Applier).Lacks)
 	case plan.FileEntries:
 		return e.Entries.Add()
 	}

@@ -102,7 +102,7 @@ func (e *Executor) previewAddress(v *preview.Preview, action plan.Action) {
 			v.Append(preview.Update, "your kubeconfig", drift.Change{Where: file, Text: "use " + e.lb.Config.Address})
 		}
 	case plan.ReleasePrevious:
-		v.Append(preview.Update, "the load balancers", drift.Change{Where: "address", Text: "release " + health.List(a.Addresses)})
+		v.Append(preview.Update, "the control plane", drift.Change{Where: "address", Text: "release " + health.List(a.Addresses)})
 	case plan.TakeOutBalancer:
 		v.Append(preview.Remove, a.Hosts[0].Name, drift.Change{Where: "role", Text: "load balancer"})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -89,7 +90,7 @@ func (e *Executor) previewManifests(ctx context.Context, v *preview.Preview, p p
 	if !slices.Contains(p.Actions(), plan.Action(plan.Manifests)) {
 		return nil
 	}
-	due, rejections, err := dueManifests(ctx, e.cp)
+	due, rejections, err := dueManifests(ctx, e.cp, (*kube.Applier).Differs)
 	for _, rejection := range rejections {
 		e.cp.Report.Warn("a dry run of a manifest failed: " + rejection.Error())
 	}

@@ -20,7 +20,7 @@ type RolloutInputs struct {
 func (e *Executor) observeForGoal(ctx context.Context) error {
 	switch goal := e.goal.(type) {
 	case plan.Apply:
-		e.found.drift = update.Compare(ctx, e.cp, e.observer.Installed)
+		e.found.drift = update.Compare(ctx, e.cp, goal, e.observer.Installed)
 	case plan.Restart:
 		e.cp.State.Admins = e.options.Admins(e.cp.State.CA())
 	case plan.StartMaintenance, plan.EndMaintenance:

@@ -67,7 +67,7 @@ func unlistedWorkers(ctx context.Context, cp *controlplane.Scope, hosts []*machi
 			slices.ContainsFunc(cp.File.Cluster.Workers(), func(h *config.HostEntry) bool { return machine.IsNodeOf(n, h) })
 		if !listed {
 			lines = append(lines, fmt.Sprintf("worker %s isn't in the cluster file: if the server in its "+
-				"/var/lib/k0s/kubelet.conf is a controller, change it to %s and restart k0sworker", n.Name,
+				"/var/lib/k0s/kubelet.conf isn't %s, change it and restart k0sworker", n.Name,
 				cp.File.LoadBalancer.APIServer()))
 		}
 	}

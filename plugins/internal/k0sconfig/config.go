@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -92,10 +93,12 @@ func Uncertified(cp *controlplane.Scope, m *controlplane.Controller) bool {
 }
 
 // Desired returns the k0s.yaml that an existing member should have: the cluster file's, with the member's
-// addresses. It keeps additional SANs, because clients may use them.
-func Desired(cp *controlplane.Scope, m *controlplane.Controller) config.Object {
+// addresses. It keeps additional SANs, because clients may use them, unless the user has released them.
+func Desired(cp *controlplane.Scope, m *controlplane.Controller, released ...string) config.Object {
 	object, _ := WithAddresses(cp, cp.File.Cluster.K0s.Config, m)
-	sans := m.Config.SANs()
+	sans := slices.DeleteFunc(slices.Clone(m.Config.SANs()), func(san string) bool {
+		return slices.Contains(released, ipaddr.Canonical(san))
+	})
 	if previous := m.Config.ExternalAddress(); previous != "" && !config.SameAddress(previous, object.ExternalAddress()) {
 		sans = append(sans, previous)
 	}
@@ -106,14 +109,17 @@ func Desired(cp *controlplane.Scope, m *controlplane.Controller) config.Object {
 	return object
 }
 
-// UnlistedSANs returns the SANs that Desired keeps, except for those that we or k0sctl add for each controller.
+// UnlistedSANs returns the SANs that Desired keeps, except for those that we or k0sctl add for each controller. They're
+// in the form of ipaddr.Canonical.
 func UnlistedSANs(cp *controlplane.Scope) []string {
 	known := []string{"localhost", "127.0.0.1", "::1", cp.File.LoadBalancer.Address}
 	var running []string
 	for _, m := range cp.Controllers() {
 		wanted, _ := WithAddresses(cp, cp.File.Cluster.K0s.Config, m)
 		known = append(append(known, wanted.SANs()...), m.Address.String(), m.Entry.Conn.Address())
-		running = append(running, m.Config.SANs()...)
+		for _, san := range m.Config.SANs() {
+			running = append(running, ipaddr.Canonical(san))
+		}
 	}
 	slices.Sort(running)
 	return slices.DeleteFunc(slices.Compact(running), func(san string) bool {

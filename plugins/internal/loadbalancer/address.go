@@ -26,10 +26,20 @@ func (lb *LoadBalancer) VirtualAddress() netip.Addr {
 	if len(lb.Config.Hosts) < 2 || len(lb.Config.Staying()) == 0 {
 		return netip.Addr{}
 	}
-	if address := lb.virtualInFile(); address.IsValid() || len(lb.Kept) == 0 {
+	address, kept := lb.virtualInFile(), lb.keptByAll()
+	if address.IsValid() || len(kept) == 0 {
 		return address
 	}
-	return lb.Kept[0]
+	return kept[0]
+}
+
+// keptByAll returns the previous addresses that every host with a virtual address has. One host must not make the others
+// take an address.
+func (lb *LoadBalancer) keptByAll() []netip.Addr {
+	return machine.Filter(lb.Kept, func(kept netip.Addr) bool {
+		lacks := func(h *HAProxyMachine) bool { return len(h.virtual) > 0 && !slices.Contains(h.virtual, kept) }
+		return !slices.ContainsFunc(lb.Hosts, lacks)
+	})
 }
 
 // virtualInFile returns the address in the cluster file. It's invalid if that belongs to one of the load balancers, or
@@ -99,7 +109,7 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 			Others: []byte(others),
 		})
 	}
-	previous := machine.Filter(lb.Kept, func(kept netip.Addr) bool { return kept != address })
+	previous := machine.Filter(lb.keptByAll(), func(kept netip.Addr) bool { return kept != address })
 	instances, err := keepalived.Plan(address, hosts, previous...)
 	if err != nil {
 		return nil, "", err

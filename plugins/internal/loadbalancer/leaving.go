@@ -24,7 +24,8 @@ func (lb *LoadBalancer) Removed(ctx context.Context, known []string, id health.I
 			return len(controllers) > 0 && machine.CompletesHandshake(ctx, controllers[0].Conn, api)
 		}
 		setup := *h.setup()
-		return (setup.Block != nil || setup.Issuer != "") && id.Balancer(setup).Ownership == health.Ours
+		owner := id.Balancer(setup).Ownership
+		return setup.Issuer != "" && owner == health.Ours || (setup.Block != nil || setup.Unreadable) && owner < health.Elsewhere
 	}
 	removed := slices.Clip(known)
 	for _, h := range slices.Concat(lb.Hosts, lb.Unreachable) {

@@ -104,8 +104,8 @@ func CheckUnneeded(ctx context.Context, cp *controlplane.Scope, previous []strin
 	found, err := resolve(ctx, cp.Seed, address)
 	for _, a := range found {
 		if slices.Contains(previous, a.String()) {
-			return fmt.Errorf("can't release %s, because %s resolves to it: run the command without --release-address", a,
-				address)
+			return fmt.Errorf("can't release %s, because %s resolves to it: point that name at another load balancer "+
+				"first, or keep the address and its load balancers", a, address)
 		}
 	}
 	return err

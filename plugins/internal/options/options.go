@@ -149,7 +149,10 @@ func (o *Options) Selection() health.Selection {
 	}
 	s := health.Selection{File: o.fileName(), Balancers: o.LoadBalancers}
 	if !slices.Equal(o.Files, []string{s.File}) {
-		s.Paths = o.Files
+		s.Paths = slices.Clone(o.Files)
+	}
+	if i := slices.Index(s.Paths, config.Stdin); i >= 0 { // a pasted command has no standard input
+		s.Paths[i] = "FILE"
 	}
 	for _, name := range names {
 		if o.flags.Changed(name) {

@@ -35,6 +35,8 @@ func (o *Options) FileRecord() kube.ClusterFile {
 // kubeconfig. Call SelectFile before Complete.
 func (o *Options) SelectFile() (err error) {
 	switch {
+	case len(o.Files) == 0 && o.KubeFlags == nil && o.Kubeconfig != "":
+		return &cli.UsageError{Err: errors.New("--kubeconfig doesn't select the cluster for this command: use -f FILE")}
 	case len(o.Files) == 0 && o.KubeFlags == nil:
 		return o.useDefaultFile()
 	case len(o.Files) == 0:

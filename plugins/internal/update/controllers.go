@@ -48,7 +48,7 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 			for i, u := range updates {
 				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})
 				attempt := newAttempt(cp, u, nodes)
-				restart.Host.Drain = attempt.drainForRole(u.In(a.Drain), r.drain)
+				restart.Host.Drain = attempt.drainForRole(u.In(a.Drain), r.drain.WithTaint(string(a.Taint)))
 				if u.UsesObject() && !r.cp.State.Drift.Exists && len(r.voters()) > 1 {
 					restart.Host.Await = slices.Insert(restart.Host.Await, 0, step.Step{Run: attempt.awaitObject})
 				}

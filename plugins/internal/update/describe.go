@@ -82,7 +82,9 @@ func (r *Updater) withJoining(hosts []plan.Host) []*drift.Update {
 	seed := r.updates([]plan.Host{{ID: r.cp.Seed.ID()}})
 	for _, m := range r.cp.FindAll(hosts) {
 		if m.New && len(seed) > 0 {
-			all = append(all, &drift.Update{Machine: m.Machine, Changes: seed[0].Inherited(), Upgrade: seed[0].Upgrade})
+			u := &drift.Update{Machine: m.Machine, Changes: seed[0].Inherited()}
+			u.Upgrade = seed[0].Upgrade
+			all = append(all, u)
 		}
 	}
 	return all

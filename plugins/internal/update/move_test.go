@@ -77,7 +77,7 @@ func TestFindAndCheckMoves(t *testing.T) {
 			client, dynamic := kubetest.New()
 			hosts := observetest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 			cp, state := hosts.Scope(), hosts.State()
-			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp), node.Options{})
+			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp, plan.Apply{}, nil), node.Options{})
 			setUpHAProxy := plan.Make(state, plan.Apply{})[0]
 			p := plan.Make(plan.After(state, setUpHAProxy.Actions...), plan.Apply{})
 			a, moves := plan.Find[plan.MoveMembers](p)

@@ -37,18 +37,20 @@ func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, 
 
 // Compare compares all reachable hosts with the cluster file, and adds the result to the state. It changes nothing on
 // the hosts.
-func Compare(ctx context.Context, cp *controlplane.Scope, known drift.Known) *drift.Drift {
-	s, d := cp.State, drift.CompareHosts(ctx, cp, known)
+func Compare(ctx context.Context, cp *controlplane.Scope, goal plan.Apply, known drift.Known) *drift.Drift {
+	unlisted := k0sconfig.UnlistedSANs(cp)
+	released := machine.Filter(unlisted, func(san string) bool { return slices.Contains(goal.Release, san) })
+	s, d := cp.State, drift.CompareHosts(ctx, cp, known, released...)
 	for _, u := range d.Controllers {
 		if c := cp.Observed(u.Controller); c.Bypasses && c.Configured {
 			u.IgnoreAddresses(cp)
 		}
 	}
 	d.CompareNodes(s.Objects.Nodes)
-	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), UnlistedSANs: k0sconfig.UnlistedSANs(cp)}
+	s.Drift = health.ClusterDrift{Quota: quotaIn(cp.File.Cluster.K0s.Config), UnlistedSANs: unlisted}
 	lb := cp.File.LoadBalancer // without HAProxy hosts, the file may just lack its LoadBalancer document
 	s.Drift.NeedsSyncer = lb.Syncer.Enabled
-	s.Drift.UnusedSyncer = s.Objects.OwnSyncer && !lb.Syncer.Enabled && len(lb.Hosts) > 0
+	s.Drift.UnusedSyncer = s.Objects.OwnSyncer && !lb.Syncer.Enabled && len(lb.Hosts)+len(s.Route.Removed) > 0
 	if s.Objects.Unknown == nil { // otherwise, the request may hang
 		s.Drift.Unknown = machine.CauseOf(d.CompareObject(ctx, cp.Timeout))
 		s.Drift.Exists, s.Drift.Charts = d.Dynamic.Object != nil, k0s.Charts(d.Dynamic.Object)

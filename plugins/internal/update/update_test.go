@@ -22,8 +22,9 @@ import (
 
 func newWorker(name string) *drift.Update {
 	return &drift.Update{
-		Machine: &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker}, Facts: &host.Facts{Hostname: name}},
-		Service: k0s.Service{Version: "v1.35.6+k0s.0", Args: []string{"k0s", "worker"}}, Changes: make([]drift.Change, 1),
+		Machine:   &machine.Machine{Entry: &config.HostEntry{Role: config.RoleWorker}, Facts: &host.Facts{Hostname: name}},
+		Installed: drift.Installed{Service: k0s.Service{Version: "v1.35.6+k0s.0", Args: []string{"k0s", "worker"}}},
+		Changes:   make([]drift.Change, 1),
 	}
 }
 

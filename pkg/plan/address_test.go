@@ -57,7 +57,7 @@ func TestApplyANewAddress(t *testing.T) {
 			d.finishAddress()
 			d.replaceBalancer()
 			d.Workers[0].SSH = noRoute("w1")
-		}, []string{"may still use", "!remove-block"}},
+		}, []string{"refuse: w1", "may still use"}},
 		"clients may use its own address": {3, 0, func(d draft) { edit(d); d.replaceBalancer(); d.Address.Kept = nil },
 			[]string{"incomplete", "lb1 stays for now", "!remove-block"}},
 		"the last one has the previous address": {3, 0, func(d draft) { d.finishAddress(); d.Endpoint.Balancers[0].Leaving = true },

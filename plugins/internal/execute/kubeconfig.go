@@ -119,7 +119,7 @@ func writeKubeconfig(cp *controlplane.Scope, k kubeconfigFile) step.Step {
 			if err != nil || !kube.SameCluster(present, cluster, k.Context) {
 				return "", err
 			}
-			if len(k.ClusterFile.Paths) > 0 && !kube.RecordedFile(present.Contexts[k.Context]).Equal(k.ClusterFile) {
+			if !kube.RecordedFile(present.Contexts[k.Context]).Equal(k.ClusterFile) {
 				return "", nil
 			}
 			return "already in " + k.Path, nil

@@ -151,7 +151,10 @@ func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
 	}
 	stage.require(BalancerCanLeave)
 	own := ownAddresses(s, leaving[0])
-	stage.refuse(slices.Concat(checkBalancersAreOurs(s.Identity(), leaving[:1]), workersAt(s, own))...)
+	if v := s.Identity().Balancer(*leaving[0].Setup); v.Ownership == health.Unproven { // see health.Route.Removed for others
+		stage.refuse(fmt.Errorf("%s: %s", leaving[0].ID, v.Reason))
+	}
+	stage.refuse(workersAt(s, own)...)
 	stage.add(AwaitPods{From: own, Required: true})
 	stage.addIf(len(s.Endpoint.Balancers) == 1 && s.Objects.OwnSyncer, RemoveSyncer{})
 	stage.add(TakeOutBalancer{On: b}, RevokeSyncer{On: b}, ReleaseAddress{On: b}, RemoveBlock{b}, RemoveCheckCertificate{b})

@@ -286,7 +286,11 @@ func (s *scenario) editFile(c *cluster) {
 	case choice == 2 && len(f.workers) < mostWorkers:
 		f.add(s.newHost(c, worker))
 	case choice == 3 && len(f.controllers) > 1:
-		s.removeFromFile(c, pick(s, slices.Concat(f.controllers, f.workers)))
+		// Without its last member, the file would be for a new cluster, and no command could tell.
+		if h := pick(s, slices.Concat(f.controllers, f.workers)); slices.ContainsFunc(without(f.controllers, h), hasCA) ||
+			!hasCA(h) {
+			s.removeFromFile(c, h)
+		}
 	case choice == 4 && f.kind == none:
 		s.setBalancer(c, pick(s, []kind{oneHAProxy, twoHAProxies, external}))
 	default:

@@ -1,6 +1,7 @@
 package haproxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -38,32 +39,52 @@ type Current struct {
 
 // Current reads the file and queries the running process.
 func (b *Balancer) Current(ctx context.Context) (*Current, error) {
-	if err := b.locate(ctx); err != nil {
-		return nil, err
+	path := cmp.Or(b.config, b.spec.ConfigPath) // it's rarely a link, so don't wait for locate
+	var unlocated error
+	var locating sync.WaitGroup
+	locating.Go(func() { unlocated = b.locate(ctx) })
+	r := b.read(ctx, path)
+	if locating.Wait(); unlocated != nil {
+		return nil, unlocated
 	}
-	return b.read(ctx, b.config, b.others)
+	if b.config != path {
+		r = b.read(ctx, b.config)
+	}
+	return b.complete(ctx, r, b.others)
 }
 
 // Status is a faster Current for reports. It doesn't resolve symbolic links or ask systemd for HAProxy's other files,
 // so don't make a plan from its result.
 func (b *Balancer) Status(ctx context.Context) (*Current, error) {
-	return b.read(ctx, b.spec.ConfigPath, Others{})
+	return b.complete(ctx, b.read(ctx, b.spec.ConfigPath), Others{})
 }
 
-func (b *Balancer) read(ctx context.Context, path string, others Others) (*Current, error) {
-	cur := &Current{Path: path, Others: others}
-	var configErr, beforeErr, err error
-	var reading sync.WaitGroup // at the same time, because each takes a round trip
-	reading.Go(func() { cur.Config, configErr = b.machine.ReadFile(ctx, path) })
-	reading.Go(func() { cur.before, beforeErr = b.machine.ReadFile(ctx, unconfirmedPath(path)) })
-	cur.Runtime, err = b.runtime(ctx)
-	reading.Wait()
-	for _, err := range []error{configErr, beforeErr} {
+// reading has the files and the runtime state of a Current, and the error of each.
+type reading struct {
+	*Current
+	configErr, beforeErr, runtimeErr error
+}
+
+func (b *Balancer) read(ctx context.Context, path string) reading {
+	r := reading{Current: &Current{Path: path}}
+	var files sync.WaitGroup // at the same time, because each takes a round trip
+	files.Go(func() { r.Config, r.configErr = b.machine.ReadFile(ctx, path) })
+	files.Go(func() { r.before, r.beforeErr = b.machine.ReadFile(ctx, unconfirmedPath(path)) })
+	r.Runtime, r.runtimeErr = b.runtime(ctx)
+	files.Wait()
+	return r
+}
+
+// complete parses a reading. If HAProxy hasn't responded, it finds out why.
+func (b *Balancer) complete(ctx context.Context, r reading, others Others) (*Current, error) {
+	cur, err := r.Current, r.runtimeErr
+	cur.Others = others
+	for _, err := range []error{r.configErr, r.beforeErr} {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 	}
-	cur.Hash, cur.Unconfirmed = sha256.Sum256(cur.Config), beforeErr == nil
+	cur.Hash, cur.Unconfirmed = sha256.Sum256(cur.Config), r.beforeErr == nil
 	if err := cur.parse(b.spec); err != nil {
 		return nil, fmt.Errorf("%s: %w", cur.Path, err)
 	}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -131,18 +133,18 @@ func (h *HAProxyMachine) read(ctx context.Context, lb *LoadBalancer) error {
 			h.Entry.PrivateAddress = address.String()
 		}
 	}
-	cfg, err := h.Conn.ReadFile(ctx, lb.Config.ConfigPath)
-	if err := unlessAbsent(err); err != nil {
-		return err
-	}
-	included, err := h.readIncluded(ctx)
-	if err != nil {
+	var cfg, included []byte
+	var reading errgroup.Group // at the same time, because each takes a round trip
+	reading.Go(func() (err error) { cfg, err = h.Conn.ReadFile(ctx, lb.Config.ConfigPath); return unlessAbsent(err) })
+	reading.Go(func() (err error) { included, err = h.readIncluded(ctx); return err })
+	reading.Go(func() error { return h.readCertificate(ctx) })
+	if err := reading.Wait(); err != nil {
 		return err
 	}
 	h.cfg, h.virtual = cfg, keepalived.Addresses(included)
 	// Only the first run has to ask sshd.
 	h.needsSocat = !facts.Socat && (facts.Elevate != "" || h.block() == nil && !h.Conn.Forwards(ctx))
-	return h.readCertificate(ctx)
+	return nil
 }
 
 // block returns the managed block that the host had during the inspection, or nil.

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
 	"github.com/kubectl-ha/kubectl-ha/manifests"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -30,18 +33,22 @@ func setKeepalive(cp *controlplane.Scope) step.Step {
 			if err != nil {
 				return "", err
 			}
-			if served, err := k.ServesPolicies("mutatingadmissionpolicies"); err != nil || !served {
-				return "requires Kubernetes 1.36", err
-			}
 			policy, err := manifests.KonnectivityKeepalive()
 			if err != nil {
 				return "", err
 			}
-			if stale, err := k.Stale(ctx, policy...); err != nil || len(stale) > 0 {
-				return "", err
-			}
-			if set, err := k.AgentKeepalive(ctx); err != nil || !set {
-				return "", err
+			var stale []*unstructured.Unstructured
+			var set bool
+			var asking errgroup.Group // at the same time, because each takes a round trip
+			asking.Go(func() (err error) { stale, err = k.Stale(ctx, policy...); return err })
+			asking.Go(func() (err error) { set, err = k.AgentKeepalive(ctx); return err })
+			served, err := k.ServesPolicies("mutatingadmissionpolicies")
+			failed := asking.Wait()
+			switch {
+			case err != nil || !served:
+				return "requires Kubernetes 1.36", err
+			case failed != nil || len(stale) > 0 || !set:
+				return "", failed
 			}
 			return "already set", nil
 		},

@@ -53,6 +53,14 @@ func (b *Balancer) Current(ctx context.Context) (*Current, error) {
 	return b.complete(ctx, r, b.others)
 }
 
+// Reuse returns what Current would return if nothing has changed since another Balancer read this state.
+func (b *Balancer) Reuse(state Current) (*Current, error) {
+	if err := state.parse(b.spec); err != nil {
+		return nil, fmt.Errorf("%s: %w", state.Path, err)
+	}
+	return &state, nil
+}
+
 // Status is a faster Current for reports. It doesn't resolve symbolic links or ask systemd for HAProxy's other files,
 // so don't make a plan from its result.
 func (b *Balancer) Status(ctx context.Context) (*Current, error) {

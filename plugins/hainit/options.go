@@ -48,7 +48,7 @@ func (o *Options) Run(ctx context.Context) error {
 		return err
 	}
 	k := o.KubeconfigFile(o.KubeconfigFlags)
-	o.Kubeconfigs = []string{k.Path}
+	o.Kubeconfigs, o.ComparesHosts = []string{k.Path}, true
 	hosts, err := observe.Connect(ctx, &o.Options)
 	if err != nil {
 		return err

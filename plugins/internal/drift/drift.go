@@ -67,8 +67,8 @@ func Changed(updates []*Update) []*Update {
 
 // Compare compares the controllers and workers that have joined the cluster, and stay in it, with the cluster file. It
 // changes nothing. If there's an error, the result contains the other hosts.
-func Compare(ctx context.Context, cp *controlplane.Scope) (*Drift, error) {
-	d := CompareHosts(ctx, cp, nil)
+func Compare(ctx context.Context, cp *controlplane.Scope, known Known) (*Drift, error) {
+	d := CompareHosts(ctx, cp, known)
 	leaves := func(u *Update) bool { return u.Entry.Reset }
 	for _, list := range []*[]*Update{&d.Controllers, &d.Workers, &d.Failed} {
 		*list = slices.DeleteFunc(*list, leaves)

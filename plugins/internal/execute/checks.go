@@ -251,7 +251,7 @@ func (e *Executor) checkNoDataWasMovedAside(ctx context.Context) []error {
 // warnOfDrift lists the settings that differ from the cluster file on running hosts.
 func (e *Executor) warnOfDrift(ctx context.Context) {
 	cp := e.cp
-	d, _ := drift.Compare(ctx, cp) // it's only for a warning
+	d, _ := drift.Compare(ctx, cp, e.observer.Installed) // it's only for a warning
 	for _, u := range d.Controllers {
 		u.IgnoreAddresses(cp)
 	}

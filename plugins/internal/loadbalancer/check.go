@@ -25,7 +25,7 @@ func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, ser
 			return err
 		}
 		client := lb.client(h, h.certified)
-		current, err := client.Current(ctx)
+		current, err := h.observedBy(ctx, client)
 		if err != nil || servers == nil {
 			return err
 		}
@@ -42,6 +42,14 @@ func (lb *LoadBalancer) Check(ctx context.Context, controllers []netip.Addr, ser
 		}
 		return client.Check(ctx, plan)
 	}))
+}
+
+// observedBy returns HAProxy's state from the latest observation, or else reads it. Steps always read it again.
+func (h *HAProxyMachine) observedBy(ctx context.Context, client *haproxy.Balancer) (*haproxy.Current, error) {
+	if latest := h.latest.Load(); latest != nil {
+		return client.Reuse(*latest)
+	}
+	return client.Current(ctx)
 }
 
 // checkPackage returns an error if a package can't be installed on the host.

@@ -23,6 +23,7 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 	}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		state, err := lb.client(h, true).Current(ctx)
+		h.latest.Store(state)
 		b := health.LoadBalancer{Host: h.observed(h.Facts, h.At(err)), Setup: h.setup()}
 		b.Service = cmp.Or(h.Facts.Services["haproxy"], "absent")
 		if err == nil {

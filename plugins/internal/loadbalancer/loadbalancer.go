@@ -50,6 +50,8 @@ type HAProxyMachine struct {
 	renew     bool              // that certificate expires soon
 	failed    atomic.Bool       // it's unreachable, and another host has confirmed that it serves no clients
 
+	latest atomic.Pointer[haproxy.Current] // that Health has read; nil if that failed
+
 	needsSocat bool // see socatPackage
 }
 

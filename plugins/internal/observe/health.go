@@ -28,7 +28,7 @@ func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	var unknown error
 	var comparing sync.WaitGroup
 	if len(o.Options.Files) > 0 {
-		comparing.Go(func() { d, unknown = drift.Compare(ctx, cp) })
+		comparing.Go(func() { d, unknown = drift.Compare(ctx, cp, nil) })
 	}
 	s := o.observeAll(ctx, cp)
 	comparing.Wait()

@@ -45,7 +45,7 @@ func (b *Balancer) Current(ctx context.Context) (*Current, error) {
 	locating.Go(func() { unlocated = b.locate(ctx) })
 	r := b.read(ctx, path)
 	if locating.Wait(); unlocated != nil {
-		return nil, unlocated
+		return nil, cmp.Or(context.Cause(ctx), unlocated) // a canceled script may only report its signal
 	}
 	if b.config != path {
 		r = b.read(ctx, b.config)

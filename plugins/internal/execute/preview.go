@@ -176,7 +176,7 @@ func changedLines(details []string) []string {
 		sign, text := line[:1], strings.TrimSpace(line[1:])
 		isHeader := strings.HasPrefix(line, "+++ ") || strings.HasPrefix(line, "--- ")
 		line = "  " + sign + " " + text
-		if strings.Contains("+-", sign) && text != "" && !isHeader && !slices.Contains(changed, line) {
+		if (sign == "+" || sign == "-") && text != "" && !isHeader && !slices.Contains(changed, line) {
 			changed = append(changed, line)
 		}
 	}

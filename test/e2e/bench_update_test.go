@@ -148,6 +148,9 @@ var endOfQuery = regexp.MustCompile(`\$error" '\n(\w+)\n'\n$`)
 // endOfGreeting matches the line that every command prints first.
 var endOfGreeting = regexp.MustCompile(`^\s*.*\n`)
 
+// clockFact matches a host's time. If that were repeated too, ha apply would refuse the hosts because of their clocks.
+var clockFact = regexp.MustCompile(`(?m)^clock [\d.]+$`)
+
 func (r *replay) respond(ctx context.Context, channel ssh.Channel, requests <-chan *ssh.Request, disguise func(string) string) {
 	defer channel.Close()
 	request := <-requests
@@ -183,5 +186,5 @@ func (r *replay) run(ctx context.Context, command, stdin string, disguise func(s
 	}))
 	out, err := run.(func() (string, error))()
 	time.Sleep(latency)
-	return disguise(out), err
+	return disguise(clockFact.ReplaceAllString(out, fmt.Sprint("clock ", time.Now().Unix()))), err
 }

@@ -118,7 +118,7 @@ func (r *round) play(op operation, f fault) []string {
 		c.then()
 	}
 	if seen.said("continuing without this load balancer") { // the warning asks for this
-		r.succeed(command{plugin: haInit})
+		r.succeed(command{plugin: haApply, args: []string{"--yes"}})
 	}
 	seen.status = r.awaitStatus(nil)
 	seen.load, seen.pauses = stopClients()

@@ -515,8 +515,8 @@ func (r *syncerRig) rebuilt() {
 	r.t.Logf("up again after %s", r.awaitServer(secondBalancer, r.spare, "UP"))
 }
 
-// setUpAnew replaces a load balancer with a new machine that has another host key, and doesn't know the syncer's key. ha init has
-// to set it up again.
+// setUpAnew replaces a load balancer with a new machine that has another host key, and doesn't know the syncer's key.
+// ha apply has to set it up again.
 func (r *syncerRig) setUpAnew() {
 	r.must(r.host(secondBalancer).Reset(r.t.Context()))
 	r.mark(true)
@@ -526,7 +526,7 @@ func (r *syncerRig) setUpAnew() {
 	r.awaitServer(loadBalancer, r.spare, "UP")
 	r.renewHostKey(secondBalancer)
 	r.askAt(r.host(guide[0]).Address().String(), r.lbAddress())
-	r.mustInit()
+	r.apply(0)
 	r.running.stop() // to read known_hosts again; a pod restarts when the Secret changes
 	r.running = r.start("one")
 	r.mark(true) // this triggers a sync immediately

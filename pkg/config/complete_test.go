@@ -79,7 +79,7 @@ func TestCompleteUsesAddressAndPortsFromCluster(t *testing.T) {
 	if lb.Address != "api.example" || lb.Ports != (Ports{7443, 8133, 9444}) || len(lb.Hosts) != 2 || lb.Line != 0 {
 		t.Errorf("got %+v", lb)
 	}
-	if lb.Name != DefaultLoadBalancerName || lb.Balance != DefaultBalance || lb.Check != CheckReadyz || lb.SpareServers != DefaultSpareServers {
+	if lb.Name != DefaultLoadBalancerName || lb.Balance != DefaultBalance || lb.Check != CheckReadyz {
 		t.Errorf("got defaults %+v", lb)
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -25,20 +26,22 @@ func (o Object) vrrpInstances() []map[string]any {
 	return instances
 }
 
-// VirtualAddress returns the address that k0s's own load balancing assigns to a controller, or "". If there are
-// several, it returns the first one.
-func (o Object) VirtualAddress() string {
+// VirtualAddresses returns the valid addresses that k0s's own load balancing assigns, in the form of ipaddr.Canonical.
+func (o Object) VirtualAddresses() []string {
+	var addresses []string
 	for _, instance := range o.vrrpInstances() {
-		if list := texts(instance["virtualIPs"]); len(list) > 0 {
-			address, _, _ := strings.Cut(list[0], "/")
-			if _, err := ipaddr.Parse(address); err != nil {
-				return ""
+		for _, prefix := range texts(instance["virtualIPs"]) {
+			address, _, _ := strings.Cut(prefix, "/")
+			if _, err := ipaddr.Parse(address); err == nil {
+				addresses = append(addresses, ipaddr.Canonical(address))
 			}
-			return ipaddr.Canonical(address)
 		}
 	}
-	return ""
+	return addresses
 }
+
+// VirtualAddress returns the first of the VirtualAddresses, which is the control plane's, or "".
+func (o Object) VirtualAddress() string { return cmp.Or(o.VirtualAddresses()...) }
 
 // Unicast reports whether keepalived sends its VRRP packets only to the other controllers. Each controller's
 // configuration then lists all others. With multicast, which is k0s's default, all controllers have the same

@@ -16,6 +16,12 @@ func IsPerHost(path string) bool {
 	}, func(prefix string) bool { return strings.HasPrefix(path+".", prefix) })
 }
 
+// IsReadAtStart reports whether a field in k0s.yaml matters although dynamic configuration is enabled. Besides those of
+// IsPerHost, the API server's feature gates and konnectivity's ports come from there (k0s v1.36.3, cmd/controller).
+func IsReadAtStart(path string) bool {
+	return IsPerHost(path) || strings.HasPrefix(path, "spec.featureGates") || strings.HasPrefix(path, "spec.konnectivity")
+}
+
 // ClusterWide returns a copy without the values that aren't part of the ClusterConfig object, such as authPass.
 func (o Object) ClusterWide() Object {
 	kept, _ := mapLeaves("", map[string]any(o), func(l leaf, v any) any {

@@ -22,7 +22,6 @@ type LoadBalancer struct {
 	Check        CheckMode
 	ConfigPath   string // path of haproxy.cfg on the hosts
 	Stats        Stats
-	SpareServers int           // unused server lines in each backend, for future controllers
 	DrainTimeout time.Duration // how long open connections to a removed controller can continue
 	Syncer       Syncer
 	CPLB         bool // k0s's own control plane load balancing assigns the address to one of the controllers
@@ -43,7 +42,6 @@ func (lb *LoadBalancer) fields(m mapping) {
 		textField(m, "check", &lb.Check, func(v value) CheckMode { return oneOf(v, CheckReadyz, CheckTLS) })
 		textField(m, "configPath", &lb.ConfigPath, value.configPath)
 		nestedField(m, "stats", lb.Stats.fields)
-		numberField(m, "spareServers", &lb.SpareServers, DefaultSpareServers, 0, maxSpareServers)
 		m.field("drainTimeout", func(v value) { lb.DrainTimeout = v.duration(DefaultDrainTimeout) }, func() any {
 			if lb.DrainTimeout == 0 {
 				return nil

@@ -19,12 +19,9 @@ const (
 	DefaultBalance          = "leastconn"
 	DefaultConfigPath       = "/etc/haproxy/haproxy.cfg"
 	DefaultStatsListen      = ":9000"
-	DefaultSpareServers     = 4
 	DefaultDrainTimeout     = 30 * time.Second
 
 	DefaultMaxRemovalPercent = 34
-
-	maxSpareServers = 64
 )
 
 // newLoadBalancer returns a load balancer with all defaults that don't depend on the cluster.

@@ -67,9 +67,7 @@ func (f *File) Portable(controllers []*HostEntry, home string) (*Cluster, *LoadB
 		}
 		return c, nil
 	}
-	lb := &LoadBalancer{
-		Address: f.LoadBalancer.Address, SpareServers: DefaultSpareServers, Syncer: newLoadBalancer().Syncer,
-	}
+	lb := &LoadBalancer{Address: f.LoadBalancer.Address, Syncer: newLoadBalancer().Syncer}
 	for _, h := range f.LoadBalancer.Hosts {
 		address := h.Address()
 		if address == "" && len(f.LoadBalancer.Hosts) == 1 {

@@ -48,7 +48,6 @@ spec:
   check: tls
   configPath: /etc/haproxy/k0s.cfg
   stats: {disabled: true}
-  spareServers: 0
   drainTimeout: 90s
 `
 

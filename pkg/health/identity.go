@@ -28,7 +28,7 @@ type Identity struct {
 type Address struct {
 	Host         string   // IP address or name; empty if it's unknown
 	Internal     bool     `json:",omitempty"` // k0s works without an externalAddress
-	Virtual      string   `json:",omitempty"` // that k0s's own load balancing assigns
+	Virtual      []string `json:",omitempty"` // that k0s's own load balancing assigns; the first one is Host
 	Balancers    []string `json:",omitempty"` // own addresses of the HAProxy hosts
 	BalancerName string   `json:",omitempty"` // in HAProxy's managed block
 	// Kept are the previous virtual addresses that the HAProxy hosts still assign.
@@ -137,9 +137,9 @@ func (id Identity) rival(c Controller) (Controller, bool) {
 // compareAddress finds another cluster even if no other controller is reachable.
 func (id Identity) compareAddress(c Controller) Verdict {
 	switch a := id.address; {
-	case a.Virtual != "" && c.Configured && c.VirtualAddress != a.Virtual:
+	case len(a.Virtual) > 0 && c.Configured && !slices.Contains(c.VirtualAddresses, a.Virtual[0]):
 		return verdict(Unproven, "%s doesn't have the virtual address %s, so it may belong to another cluster: correct "+
-			"the cluster file", k0s.ConfigPath, a.Virtual)
+			"the cluster file", k0s.ConfigPath, a.Virtual[0])
 	case a.Host == "" && id.isOutsider(c):
 		return verdict(Elsewhere, "it has etcd data, but isn't a member, and uses the address %s, so it may belong to "+
 			"another cluster: remove it from the cluster file. If no cluster needs its data, reset it with `%s`",
@@ -249,7 +249,8 @@ func (id Identity) Server(ca string, addresses []netip.Addr) Ownership {
 func (id Identity) Kubeconfig(ca, host string) Ownership {
 	address, _ := netip.ParseAddr(host) // a name becomes the zero value, which no controller has
 	servesHost := func(c Controller) bool {
-		return c.CA != "" && (ipaddr.Same(c.ExternalAddress, host) || c.Balances && ipaddr.Same(c.VirtualAddress, host))
+		isVirtual := c.Balances && slices.Contains(c.VirtualAddresses, ipaddr.Canonical(host))
+		return c.CA != "" && (ipaddr.Same(c.ExternalAddress, host) || isVirtual)
 	}
 	switch {
 	case !id.HasCA(ca):

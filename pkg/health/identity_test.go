@@ -34,8 +34,8 @@ func TestWhoseController(t *testing.T) {
 	}
 	virtual := func(address string) func(healthy) {
 		return func(s healthy) {
-			s.Address = Address{Host: ourAddress, Internal: true, Virtual: ourAddress}
-			s.Controllers[0].ExternalAddress, s.Controllers[0].VirtualAddress = "api.example.com", address
+			s.Address = Address{Host: ourAddress, Internal: true, Virtual: []string{ourAddress}}
+			s.Controllers[0].ExternalAddress, s.Controllers[0].VirtualAddresses = "api.example.com", []string{address}
 		}
 	}
 	for name, c := range map[string]struct {

@@ -140,10 +140,10 @@ type Controller struct {
 	Token       bool       // it still has a join token
 	Unused      bool       `json:",omitempty"` // k0s's folders are known to be empty; only observed for plans
 
-	Configured      bool   `json:",omitempty"` // it has a valid k0s.yaml
-	ExternalAddress string `json:",omitempty"` // in its k0s.yaml
-	VirtualAddress  string `json:",omitempty"` // in its k0s.yaml, for k0s's own load balancing
-	Balances        bool   `json:",omitempty"` // that load balancing is enabled
+	Configured       bool     `json:",omitempty"` // it has a valid k0s.yaml
+	ExternalAddress  string   `json:",omitempty"` // in its k0s.yaml
+	VirtualAddresses []string `json:",omitempty"` // in its k0s.yaml, for k0s's own load balancing
+	Balances         bool     `json:",omitempty"` // that load balancing is enabled
 	// Uncertified says that its API server's certificate lacks the load balancer's address. It's only observed for plans.
 	Uncertified bool `json:",omitempty"`
 

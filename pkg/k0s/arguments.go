@@ -3,8 +3,10 @@ package k0s
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
 	"strings"
+	"time"
 )
 
 // parseFlags returns all values of the flags on a command line of k0s, by their long names without dashes. A flag
@@ -55,6 +57,12 @@ func persistentFlags(args []string) map[string]string {
 			value = strings.Join(items, ",")
 		case strings.HasSuffix(name, extraArgs):
 			value = strings.Join(slices.Sorted(strings.FieldsSeq(value)), " ")
+		case name == "kubelet-root-dir" && value != "":
+			value = path.Clean(value)
+		case strings.HasSuffix(name, "-timeout"), strings.HasSuffix(name, "-frequency"):
+			if d, err := time.ParseDuration(value); err == nil { // `k0s install` writes 1m as 1m0s
+				value = d.String()
+			}
 		}
 		if value != "" && value != "false" {
 			flags[name] = value

@@ -25,6 +25,10 @@ func TestInstallChanges(t *testing.T) {
 			Install{Flags: []string{"--labels", "c=d", "--labels=a=b", "-d", "-l", "kubelet=4", "--kubelet-extra-args", "--max-pods=9"}},
 			"worker --data-dir=/data --debug=true --labels=a=b,c=d --logging=etcd=info,kubelet=4,kube-scheduler=1 --kubelet-extra-args=--max-pods=9", nil,
 		},
+		"values that k0s rewrites": {
+			Install{KubeletRootDir: "/srv/kubelet/", Flags: []string{"--api-server-stop-timeout=1m"}},
+			"worker --kubelet-root-dir=/srv/kubelet --api-server-stop-timeout=1m0s", nil,
+		},
 		"worker": {Install{Flags: []string{"--profile=big"}}, "worker --token-file=/etc/k0s/token", []string{"+ --profile=big"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -2,6 +2,9 @@ package k0s
 
 import "github.com/kubectl-ha/kubectl-ha/pkg/shell"
 
+// ReceiptDir has a file for each URL in the cluster file that the host has downloaded.
+const ReceiptDir = "/etc/k0s/kubectl-ha.downloads"
+
 // writtenDir has an empty file for each name that this host has written to keptDir or BackupDir. Users can mount or link
 // shared storage there. A name doesn't prove whose file it is, because hosts of two clusters can have the same name.
 const writtenDir = "/etc/k0s/kubectl-ha.written"

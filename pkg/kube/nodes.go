@@ -46,6 +46,8 @@ type Node struct {
 	BootID       string `json:",omitempty"`
 	Cordoned     bool   `json:",omitempty"`
 	DrainedBy    string `json:",omitempty"` // value of DrainAnnotation
+	// AwaitsRestart says that its kubelet may not have the controllers' current settings; see MarkForRestart.
+	AwaitsRestart bool `json:",omitempty"`
 
 	Labels map[string]string `json:"-"`
 	Taints []corev1.Taint    `json:"-"`
@@ -105,6 +107,18 @@ func (c *Cluster) MarkNode(ctx context.Context, name, by string) error {
 	return c.patchNode(ctx, name, "annotations", DrainAnnotation, by)
 }
 
+const restartAnnotation = "kubectl-ha.io/restart"
+
+// MarkForRestart sets Node.AwaitsRestart.
+func (c *Cluster) MarkForRestart(ctx context.Context, name string) error {
+	return c.patchNode(ctx, name, "annotations", restartAnnotation, "true")
+}
+
+// MarkRestarted clears Node.AwaitsRestart.
+func (c *Cluster) MarkRestarted(ctx context.Context, name string) error {
+	return c.patchNode(ctx, name, "annotations", restartAnnotation, "")
+}
+
 // patchNode sets one of a Node's labels or annotations. An empty value removes it.
 func (c *Cluster) patchNode(ctx context.Context, name, field, key, value string) error {
 	patch, err := json.Marshal(map[string]any{"metadata": map[string]any{field: map[string]any{key: orNull(value)}}})
@@ -145,17 +159,18 @@ func (c *Cluster) UpdateNode(ctx context.Context, name string, change func(*core
 // NodeOf converts a Node object.
 func NodeOf(n *corev1.Node) Node {
 	node := Node{
-		Name:         n.Name,
-		ControlPlane: n.Labels[ControlPlaneLabel] == ControlPlaneRole,
-		MayRunSyncer: metav1.HasLabel(n.ObjectMeta, SyncerNodeLabel),
-		Zone:         n.Labels[corev1.LabelTopologyZone],
-		Version:      n.Status.NodeInfo.KubeletVersion,
-		MachineID:    n.Status.NodeInfo.MachineID,
-		BootID:       n.Status.NodeInfo.BootID,
-		Cordoned:     n.Spec.Unschedulable,
-		DrainedBy:    drainedBy(n),
-		Labels:       n.Labels,
-		Taints:       n.Spec.Taints,
+		Name:          n.Name,
+		ControlPlane:  n.Labels[ControlPlaneLabel] == ControlPlaneRole,
+		MayRunSyncer:  metav1.HasLabel(n.ObjectMeta, SyncerNodeLabel),
+		Zone:          n.Labels[corev1.LabelTopologyZone],
+		Version:       n.Status.NodeInfo.KubeletVersion,
+		MachineID:     n.Status.NodeInfo.MachineID,
+		BootID:        n.Status.NodeInfo.BootID,
+		Cordoned:      n.Spec.Unschedulable,
+		DrainedBy:     drainedBy(n),
+		AwaitsRestart: metav1.HasAnnotation(n.ObjectMeta, restartAnnotation),
+		Labels:        n.Labels,
+		Taints:        n.Spec.Taints,
 	}
 	for _, a := range n.Status.Addresses {
 		if a.Type != corev1.NodeInternalIP {

@@ -124,17 +124,26 @@ func (a UpdateNodes) effect(p prediction) {
 	p.eachServer(a.Hosts, func(h *health.Host) { h.Drift.NodeChanges, h.Drift.Evicts = nil, false })
 }
 
-// MarkWorkers starts the update of workers that need a restart because of the controllers' settings. Once the
+// MarkKubelets annotates the Nodes of hosts that need a restart because of the controllers' settings. Once the
 // controllers are updated, nothing else would tell a later run about these restarts.
-type MarkWorkers struct{ On }
+type MarkKubelets struct{ Nodes []string }
 
 // Describe implements Action.
-func (a MarkWorkers) Describe() Description {
-	return a.describe("mark-workers", "Mark the workers for a restart")
+func (MarkKubelets) Describe() Description {
+	return Description{ID: "mark-kubelets", Title: "Mark the kubelets for a restart"}
 }
 
-func (a MarkWorkers) effect(p prediction) {
-	p.eachWorker(a.Hosts, func(w *worker) { w.Unfinished.Update, w.Drift.Changes = true, []string{"finish the update"} })
+func (a MarkKubelets) effect(p prediction) { p.markKubelets(a.Nodes, true) }
+
+// markKubelets sets kube.Node.AwaitsRestart.
+func (p prediction) markKubelets(nodes []string, awaits bool) {
+	p.changeObjects(func(o *health.Objects) {
+		for i, n := range o.Nodes {
+			if slices.Contains(nodes, n.Name) {
+				o.Nodes[i].AwaitsRestart = awaits
+			}
+		}
+	})
 }
 
 func clusterConfig() Host { return Host{ID: "ClusterConfig", Name: "the ClusterConfig object"} }
@@ -178,6 +187,7 @@ func (a UpdateControllers) effect(p prediction) {
 type RestartControllers struct {
 	Restarting
 	Losses
+	Marked []string // their Nodes, if the restart is for the kubelets; see MarkKubelets
 }
 
 // Describe implements Action.
@@ -185,7 +195,10 @@ func (a RestartControllers) Describe() Description {
 	return a.describe("restart-controllers", "Restart the controllers", a.consequences()...)
 }
 
-func (a RestartControllers) effect(p prediction) { p.eachController(a.Hosts, p.restart) }
+func (a RestartControllers) effect(p prediction) {
+	p.eachController(a.Hosts, p.restart)
+	p.markKubelets(a.Marked, false)
+}
 
 // applySettings gives a host the version and the settings in the cluster file.
 func applySettings(h *health.Host) {
@@ -220,8 +233,8 @@ type UpdateWorkers struct {
 	Drain     []Host // if their Nodes are ready by then
 	Taint     Taint
 	BatchSize int
-	Percent   int  // from which BatchSize results
-	NewConfig bool // see ChangesWorkerConfig
+	Percent   int      // from which BatchSize results
+	Marked    []string // the Nodes among them that get new settings from the controllers; see MarkKubelets
 }
 
 // Describe implements Action.
@@ -238,6 +251,7 @@ func (a UpdateWorkers) effect(p prediction) {
 		applySettings(&w.Host)
 		w.Service, w.Drift.Running = "active", true
 	})
+	p.markKubelets(a.Marked, false)
 }
 
 // RemoveSyncer uninstalls a syncer that the cluster file no longer enables.

@@ -47,17 +47,37 @@ func allowNewAddress(s *health.Snapshot) *health.Snapshot {
 	return &allowed
 }
 
-// checkOwnBalancing refuses another virtual address for k0s's own load balancing. keepalived ignores the controllers
-// that have other addresses, so they can't change it one after the other.
+// checkOwnBalancing refuses to replace the virtual address of k0s's own load balancing in one edit. keepalived ignores a
+// controller whose VRRP instance has other addresses, so the new address needs an instance of its own.
 func checkOwnBalancing(s *health.Snapshot) error {
-	for _, c := range filter(reachable(s), func(c controller) bool { return isVoter(c, s.Etcd.Members) }) {
-		if c.Balances && s.Address.Virtual != "" && c.VirtualAddress != s.Address.Virtual {
-			return fmt.Errorf("can't change the virtual address of k0s's own load balancing from %s to %s while the "+
-				"controllers run: set it back in the cluster file. For another address, add a LoadBalancer document",
-				c.VirtualAddress, s.Address.Virtual)
+	for _, c := range ownBalancers(s) {
+		if address := s.Address.Virtual[0]; !slices.Contains(c.VirtualAddresses, address) {
+			return fmt.Errorf("can't change the virtual address from %s to %s in one edit: keep the previous item in "+
+				"vrrpInstances, and add a second one with %[2]s and its own virtualRouterID. Apply that, and delete the "+
+				"first item once clients have moved", c.VirtualAddresses[0], address)
 		}
 	}
 	return nil
+}
+
+// ownBalancers returns the voters that run k0s's own load balancing, if the cluster file has it.
+func ownBalancers(s *health.Snapshot) []controller {
+	return filter(reachable(s), func(c controller) bool {
+		return len(s.Address.Virtual) > 0 && len(c.VirtualAddresses) > 0 && c.Balances && isVoter(c, s.Etcd.Members)
+	})
+}
+
+// deletedVirtual returns the addresses of k0s's own load balancing that the user has deleted from the cluster file.
+func deletedVirtual(s *health.Snapshot) []string {
+	var deleted []string
+	for _, c := range ownBalancers(s) {
+		for _, address := range c.VirtualAddresses {
+			if !slices.Contains(s.Address.Virtual, address) && !slices.Contains(deleted, address) {
+				deleted = append(deleted, address)
+			}
+		}
+	}
+	return deleted
 }
 
 // changeAddress adds the actions that give members with another externalAddress the one in the cluster file. Clients
@@ -96,9 +116,10 @@ func (g Apply) warnOfAddresses(stage *Stage, s *health.Snapshot) {
 }
 
 // releaseAddresses ends the use of previous addresses, once the cluster's own clients have moved. The update that follows
-// removes them from the certificates.
+// removes them from the certificates, and from k0s's own load balancing.
 func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 	released := filter(g.Release, func(address string) bool { return slices.Contains(releasable(s), address) })
+	released = append(released, deletedVirtual(s)...)
 	if _, done := Find[ReleasePrevious](g.done); done || len(released) == 0 {
 		return Stage{}, false
 	}
@@ -107,6 +128,17 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 	}
 	stage := balancerStage(s)
 	stage.require(AddressIsUnneeded)
+	for _, c := range ownBalancers(s) {
+		if address := ipaddr.Canonical(c.ExternalAddress); slices.Contains(released, address) {
+			return refuse(fmt.Errorf("%s: its externalAddress is still %s, so pods use that address: put it back in "+
+				"vrrpInstances, and apply another externalAddress first", c.ID, address)), true
+		}
+	}
+	users := filter(s.Workers, func(w worker) bool { return usesAny(w, released) && !s.WorkerOutOfService(w) })
+	if _, tried := Find[RepointWorkers](g.done); len(users) > 0 && !tried { // without a load balancer, setUp doesn't move them
+		stage.add(RepointWorkers{on(nil, users...)})
+		return stage, true
+	}
 	stage.refuse(workersAt(s, released)...)
 	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released})
 	stage.add(ReleasePrevious{Addresses: released, Unlisted: unlistedNodes(s)})
@@ -125,18 +157,23 @@ func balancerStage(s *health.Snapshot) Stage {
 func workersAt(s *health.Snapshot, addresses []string) []error {
 	var problems []error
 	for _, w := range s.Workers {
-		server, _ := kube.ServerHost(w.Server)
 		switch node, _ := s.NodeOf(w.Host); {
 		case s.WorkerOutOfService(w): // it gets the new address when it's back
 		case w.SSH != nil && node.Ready:
 			problems = append(problems, fmt.Errorf("%w: its kubelet may still use %s: restore SSH access", w.SSH.Err(),
 				health.List(addresses)))
-		case w.Starts() && slices.Contains(addresses, server):
-			problems = append(problems, fmt.Errorf("%s: its kubelet still uses %s: run `%s`", w.ID, server,
+		case usesAny(w, addresses):
+			problems = append(problems, fmt.Errorf("%s: its kubelet still uses %s: run `%s`", w.ID, w.Server,
 				s.Selection.Suggest("kubectl ha apply")))
 		}
 	}
 	return problems
+}
+
+// usesAny reports whether a worker's kubelet runs, and connects to one of the addresses.
+func usesAny(w worker, addresses []string) bool {
+	server, _ := kube.ServerHost(w.Server)
+	return w.Starts() && slices.Contains(addresses, server)
 }
 
 // removeBalancer removes a load balancer with `reset: true`. In the next stage, the others and the syncer forget it.
@@ -150,10 +187,10 @@ func (g Apply) removeBalancer(s *health.Snapshot) (Stage, bool) {
 		return stage, true
 	}
 	stage.require(BalancerCanLeave)
-	own := ownAddresses(s, leaving[0])
 	if v := s.Identity().Balancer(*leaving[0].Setup); v.Ownership == health.Unproven { // see health.Route.Removed for others
 		stage.refuse(fmt.Errorf("%s: %s", leaving[0].ID, v.Reason))
 	}
+	own := ownAddresses(s, leaving[0])
 	stage.refuse(workersAt(s, own)...)
 	stage.add(AwaitPods{From: own, Required: true})
 	stage.addIf(len(s.Endpoint.Balancers) == 1 && s.Objects.OwnSyncer, RemoveSyncer{})
@@ -177,7 +214,6 @@ func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
 	own, independent := ownAddresses(s, b), slices.Concat(s.Address.Kept, g.Release)
 	change, _ := Find[AwaitNewAddress](g.done)
 	othersStay := slices.ContainsFunc(s.Endpoint.Balancers, func(other health.LoadBalancer) bool { return !other.Leaving })
-	usesIt := func(w worker) bool { server, _ := kube.ServerHost(w.Server); return slices.Contains(own, server) }
 	switch {
 	case !othersStay && len(s.Address.Kept) > 0:
 		return fmt.Sprintf("%s stays, because clients may still use %s: once they've moved, run `%s`", b.ID,
@@ -185,7 +221,7 @@ func (g Apply) whyStays(s *health.Snapshot, b health.LoadBalancer) string {
 	case slices.ContainsFunc(change.From, func(from string) bool { return !slices.Contains(independent, from) }):
 		return fmt.Sprintf("%s stays for now, because clients may still reach it at %s: let them move to %s", b.ID,
 			health.List(change.From), change.To)
-	case slices.ContainsFunc(s.Workers, func(w worker) bool { return w.Starts() && usesIt(w) }):
+	case slices.ContainsFunc(s.Workers, func(w worker) bool { return usesAny(w, own) }):
 		return b.ID + " stays, because a worker still uses its address"
 	}
 	return ""

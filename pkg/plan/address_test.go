@@ -25,6 +25,16 @@ func (d draft) finishAddress() {
 	d.Workers[0].Server, d.Workers[0].Bypasses = d.Endpoint.URL, false
 }
 
+// editOwnBalancing leaves only the new address in the cluster file. The controllers assign the running ones.
+func (d draft) editOwnBalancing(running ...string) {
+	d.Address = health.Address{Host: newAddress, Virtual: []string{newAddress}, Internal: true}
+	for i := range d.Controllers {
+		c := &d.Controllers[i]
+		c.Balances, c.VirtualAddresses, c.ExternalAddress = true, running, ""
+	}
+	d.Endpoint.Balancers, d.Workers[0].Server = nil, "https://"+oldAddress+":6443"
+}
+
 // replaceBalancer adds `reset: true` to lb1, and lb2 to the cluster file.
 func (d draft) replaceBalancer() {
 	d.Endpoint.Balancers[0].Leaving = true
@@ -45,11 +55,20 @@ func TestApplyANewAddress(t *testing.T) {
 		"finished":                          {3, 0, draft.finishAddress, []string{"!await-address", "!affects"}},
 		"unreachable":                       {3, 0, func(d draft) { edit(d); d.loseSSH(3) }, []string{refusal}},
 		"all of them leave":                 {1, 0, func(d draft) { edit(d); d.cp(1).Leaving = true }, []string{refusal}},
-		"k0s's own load balancing": {3, 0, func(d draft) {
-			d.Address = health.Address{Host: newAddress, Virtual: newAddress, Internal: true}
-			d.cp(1).Balances, d.cp(1).VirtualAddress = true, oldAddress
-		}, []string{"refuse: can't change the virtual address"}},
 
+		"k0s's own load balancing, in one edit": {3, 0, func(d draft) { d.editOwnBalancing(oldAddress) },
+			[]string{"refuse: can't change the virtual address"}},
+		"k0s's own load balancing, in two edits": {3, 0, func(d draft) { d.editOwnBalancing(oldAddress, newAddress) },
+			[]string{"repoint-workers(w1)", "stage 2", "await-pods", "move-kubeconfigs", "affects(" + oldAddress}},
+		"k0s's own load balancing, while pods use the previous address": {3, 0, func(d draft) {
+			d.editOwnBalancing(oldAddress, newAddress)
+			d.cp(2).ExternalAddress = oldAddress
+		}, []string{"refuse: cp2", "externalAddress is still"}},
+
+		"a load balancer is new, and another one is down": {3, 0, func(d draft) {
+			d.replaceBalancer()
+			d.Endpoint.Balancers[0].SSH, d.Endpoint.Balancers[1].Setup = noRoute("lb1"), &health.BalancerSetup{}
+		}, []string{"refuse: lb1", "remove them from the cluster file"}},
 		"a load balancer leaves": {3, 0, func(d draft) { d.finishAddress(); d.replaceBalancer() }, []string{
 			"assign-address", "stage 2", "hand-over-address(lb1)", "remove-block(lb1)", "stage 3", "assign-address", "!incomplete",
 		}},

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -34,6 +35,13 @@ func (g Apply) after(done Plan) Goal {
 func (g Apply) next(s *health.Snapshot) Stage {
 	if stage, needed := g.repair(s); needed {
 		return stage
+	}
+	if down := balancersDown(s); len(down) > 0 && lacksBalancers(s) {
+		return refuse(append(down, errors.New("setting up a load balancer needs all others: bring them back, or remove "+
+			"them from the cluster file"))...)
+	}
+	if err := checkOwnBalancing(s); err != nil {
+		return refuse(err)
 	}
 	if problems := controllersAsWorkers(s); len(problems) > 0 {
 		return refuse(problems...)
@@ -75,7 +83,8 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 func (g Apply) repair(s *health.Snapshot) (Stage, bool) {
 	stage, needed := firstRepair(s, renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI)
 	_, removes := g.removeBrokenController(s)
-	if lacksBalancers(s) && (needed || removes || health.NeedsRepair(s) && !canSetUp(s)) {
+	_, updates := g.unblockWithUpdate(s)
+	if lacksBalancers(s) && (needed || removes || updates || health.NeedsRepair(s) && !canSetUp(s)) {
 		return setUpBalancers(s), true
 	}
 	return stage, needed
@@ -243,9 +252,6 @@ func setUpAll(s *health.Snapshot) Stage {
 	if problems := obstacles(s, "init"); len(problems) > 0 {
 		return refuse(problems...)
 	}
-	if err := checkOwnBalancing(s); err != nil {
-		return refuse(err)
-	}
 	upgrading := slices.ContainsFunc(reachable(s), func(c controller) bool { return upgrades(c.Drift) })
 	// Like ha join, it can do without a load balancer that no longer serves clients.
 	if len(balancersDown(s)) > 0 && s.Etcd.HasQuorum() && !upgrading && len(previousAddresses(s, reachable(s))) == 0 {
@@ -295,8 +301,13 @@ func (stage Stage) updates() bool { return slices.Contains(stage.Checks, Setting
 // hasDrift reports whether a setting differs from the cluster file, or may differ.
 func hasDrift(s *health.Snapshot) bool {
 	return objectDiffers(s) || s.Drift.Unknown != nil || slices.ContainsFunc(s.Hosts(), func(h health.Host) bool {
-		return differs(h.Drift) || len(h.Drift.NodeChanges) > 0 || h.Drift.Unknown != nil
+		return outdated(s, h) || h.Drift.Unknown != nil
 	})
+}
+
+// outdated reports whether a host, its Node or its kubelet has other settings than the cluster file.
+func outdated(s *health.Snapshot, h health.Host) bool {
+	return differs(h.Drift) || len(h.Drift.NodeChanges) > 0 || awaitsRestart(s, h)
 }
 
 // remainingDifferences returns why the cluster doesn't match the cluster file after the last stage.
@@ -308,9 +319,19 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 	for _, err := range balancersDown(s) {
 		reasons = append(reasons, LeftOut(err))
 	}
+	remains := func(subject string, changes []string) {
+		if len(changes) > 0 {
+			reasons = append(reasons, leftOutError(fmt.Sprintf("%s still differs from the cluster file, so a hook or "+
+				"another program may undo this: %s", subject, changes[0])))
+		}
+	}
+	remains(clusterConfig().Name, s.Drift.Changes)
+	for _, c := range s.Controllers {
+		remains(c.ID, slices.Concat(c.Drift.Changes, c.Drift.NodeChanges))
+	}
 	for _, w := range s.Workers {
 		_, hasNode := s.NodeOf(w.Host)
-		reason := ""
+		reason, isOutdated := "", outdated(s, w.Host)
 		switch {
 		case w.Leaving:
 			reason = w.ID + " stays in the cluster until the new workers have joined"
@@ -318,10 +339,10 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 			reason = w.SSH.Text
 		case w.Drift.BadVersion != nil:
 			reason = w.Drift.BadVersion.Text
-		case s.WorkerOutOfService(w) && (differs(w.Drift) || len(w.Drift.NodeChanges) > 0 || w.Bypasses):
+		case s.WorkerOutOfService(w) && (isOutdated || w.Bypasses):
 			reason = fmt.Sprintf("%s is out of service: run `%s`", w.ID,
 				s.Selection.Suggest("kubectl ha maintenance end "+w.Name))
-		case differs(w.Drift) || len(w.Drift.NodeChanges) > 0:
+		case isOutdated:
 			reason = w.ID + " still has other settings than the cluster file"
 		case isNewWorker(w) && HostOf(w.Host).In(last.Scope.Ignored):
 			reason = w.ID + " hasn't joined"

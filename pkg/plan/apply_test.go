@@ -77,6 +77,11 @@ func TestApplyAddsAndRemovesHosts(t *testing.T) {
 		"a Node that isn't in the file": withDrift(func(d draft) {
 			d.Objects.Nodes = append(d.Objects.Nodes, kube.Node{Name: "stranger"})
 		}, "warn", "stranger", "!delete-objects"),
+		"HAProxy is set up before an update that can't wait": withDrift(func(d draft) {
+			d.changeSettings()
+			d.cp(2).Unfinished.Update, d.cp(2).Config = true, &health.Cause{Text: "invalid"}
+			d.Endpoint.Balancers[0].Setup = &health.BalancerSetup{}
+		}, "setting up only the load balancer", "stage 2", "update-controllers"),
 		"a worker is down": withDrift(draft.powerOffWorker, "incomplete"),
 		"a load balancer is down": withNew(func(d draft) {
 			d.Endpoint.Balancers = append(d.Endpoint.Balancers, health.LoadBalancer{Host: health.Host{SSH: noRoute("lb2")}})
@@ -99,6 +104,14 @@ func TestApplyChecksLaterStagesFirst(t *testing.T) {
 	state.Controllers[1].Drift.Immutable = &health.Cause{Text: "podCIDR can't change"}
 	if !slices.ContainsFunc(Make(state, Apply{}).Ahead(), func(stage Stage) bool { return len(stage.Problems) > 0 }) {
 		t.Error("cp4 would join, although the update can't run")
+	}
+}
+
+func TestApplyFailsIfAnUpdateHasNoEffect(t *testing.T) {
+	state := withDrift(func(d draft) { d.cp(2).Drift.Changes = aSetting }).state()
+	first := Make(state, Apply{})
+	if rest := Make(state, Apply{}, first[:len(first)-1]...); len(rest[len(rest)-1].Incomplete) == 0 {
+		t.Errorf("got this plan:\n%s", outlinePlan(rest))
 	}
 }
 

@@ -247,7 +247,7 @@ func (stage *Stage) checkRestarts(s *health.Snapshot, converted, withNewPeers []
 		return
 	}
 	for i, f := range findings {
-		if converts && len(f.Otherwise) > 0 { // ha apply would ask for ha init first
+		if converts && len(f.Otherwise) > 0 { // ha apply would have to convert them first, too
 			findings[i].Fix, findings[i].Otherwise = f.Otherwise, nil
 		}
 	}

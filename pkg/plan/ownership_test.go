@@ -60,7 +60,7 @@ func TestGoalsRefuseHostsOfOtherClusters(t *testing.T) {
 			s.Controllers[2].ExternalAddress = elsewhere
 			prediction{Snapshot: s}.makeOnlyMember(&s.Controllers[2])
 		}, []Goal{Init{}, restore}},
-		"another virtual address": {nil, func(s *health.Snapshot) { s.Address.Virtual = elsewhere }, []Goal{restore}},
+		"another virtual address": {nil, func(s *health.Snapshot) { s.Address.Virtual = []string{elsewhere} }, []Goal{restore}},
 		"a worker with another CA": {nil, func(s *health.Snapshot) { s.Workers[0].CA = "other" },
 			[]Goal{Init{}, Join{}, restore}},
 	} {

@@ -67,7 +67,7 @@ func changeCheckpoint(c *controller, change func(*k0s.Checkpoint)) {
 // useAddress writes the address from the cluster file to a controller's k0s.yaml.
 func (p prediction) useAddress(c *controller) {
 	c.Configured, c.Bypasses, c.Uncertified, c.ExternalAddress = true, false, false, p.Address.Host
-	c.VirtualAddress, c.Balances = p.Address.Virtual, p.Address.Virtual != ""
+	c.VirtualAddresses, c.Balances = p.Address.Virtual, len(p.Address.Virtual) > 0
 	if p.Address.Internal {
 		c.ExternalAddress = ""
 	}

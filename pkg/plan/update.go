@@ -44,8 +44,9 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	healthy := len(stage.Problems) == 0
 	var (
 		newConfig   = ChangesWorkerConfig(s)
+		isStale     = func(h health.Host) bool { return newConfig || awaitsRestart(s, h) }
 		allWorkers  = stage.chooseUpdatedWorkers(s)
-		workers     = filter(allWorkers, func(w worker) bool { return differs(w.Drift) || newConfig })
+		workers     = filter(allWorkers, func(w worker) bool { return differs(w.Drift) || isStale(w.Host) })
 		controllers = inUpdateOrder(s, filter(voters, func(c controller) bool { return differs(c.Drift) }))
 		where       = func(condition func(health.Drift) bool) On {
 			return on(filter(voters, func(c controller) bool { return condition(c.Drift) }),
@@ -69,14 +70,15 @@ func (g Apply) update(s *health.Snapshot) Stage {
 			Evicted: where(func(d health.Drift) bool { return d.Evicts }).Hosts,
 		},
 	)
-	stage.addIf(newConfig, MarkWorkers{on(nil, workers...)})
+	marked := nodesOf(s, on(voters, s.Workers...), func(h health.Host) bool { return isStale(h) && !h.Leaving })
+	stage.addIf(newConfig && len(marked) > 0, MarkKubelets{marked})
 	stage.addIf(objectDiffers(s), object)
 	stage.add(restart, DeleteNodes{where(losesNode)})
 	// The controllers' own kubelets have started before k0s's leader had the new settings for them.
-	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && !c.Drift.LosesNode && newConfig })
-	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets))})
+	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && !c.Drift.LosesNode && isStale(c.Host) })
+	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets)), Marked: nodesOf(s, on(kubelets), isStale)})
 	stage.add(UpdateWorkers{
-		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, NewConfig: newConfig,
+		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, Marked: nodesOf(s, on(nil, workers...), isStale),
 		BatchSize: batchSize(s, len(allWorkers)), Percent: workerPercent(s), Taint: taintFor(s, false),
 	})
 	stage.addIf(len(stage.Actions) > 0, VerifyCluster{})
@@ -88,6 +90,23 @@ func (g Apply) update(s *health.Snapshot) Stage {
 			WorkersCanDrain)
 	}
 	return stage
+}
+
+// nodesOf returns the names of the existing Nodes of the hosts that meet a condition.
+func nodesOf(s *health.Snapshot, hosts On, condition func(health.Host) bool) []string {
+	var names []string
+	for _, h := range s.Hosts() {
+		if n, found := s.NodeOf(h); found && HostOf(h).In(hosts.Hosts) && condition(h) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
+}
+
+// awaitsRestart reports whether an earlier run has changed the settings of a host's kubelet, but hasn't restarted it.
+func awaitsRestart(s *health.Snapshot, h health.Host) bool {
+	n, _ := s.NodeOf(h)
+	return n.AwaitsRestart
 }
 
 // chooseUpdatedWorkers returns the workers that can be updated now. One worker must not block all other hosts.

@@ -111,7 +111,10 @@ func updateCases() goalCases {
 		"k0s's leader comes last": withDrift(both(draft.changeSettings, func(d draft) { d.cp(2).K0sLeader = true }),
 			"update-controllers(cp3 cp1 cp2)"),
 		"a setting for workers": withDrift(func(d draft) { d.Drift.Changes, d.Drift.WorkerConfig = aSetting, true },
-			"mark-workers(w1)", "update-clusterconfig", "update-workers(w1)", "!update-controllers"),
+			"mark-kubelets", "update-clusterconfig", "update-workers(w1)", "!update-controllers"),
+		"a kubelet has missed its restart": withDrift(func(d draft) {
+			d.Objects.Nodes[len(d.Objects.Nodes)-1].AwaitsRestart = true
+		}, "update-workers(w1)", "!mark-kubelets", "!update-controllers"),
 		"only labels": withDrift(func(d draft) { d.Workers[0].Drift.NodeChanges = aSetting }, "update-nodes(w1)", "!update-workers"),
 
 		"a worker is off": withDrift(both(draft.changeSettings, draft.powerOffWorker),

@@ -159,6 +159,36 @@ func TestControlPlaneLoadBalancing(t *testing.T) {
 	eject(s.hangOnStop, "--kubeconfig", s.path("kubeconfig"))
 }
 
+// TestNewOwnAddress gives k0s's own load balancing another virtual address, as the refusal of a single edit advises.
+func TestNewOwnAddress(t *testing.T) {
+	s := cplbSite(t, guide...)
+	previous, address := s.virtualAddress(), strings.TrimSuffix(s.virtualAddress(), "100")+"101"
+	instance := func(address, more string) string {
+		return "{virtualIPs: [" + address + "/16], authPass: lab" + more + "}"
+	}
+	first, second := instance(previous, ""), instance(address, ", virtualRouterID: 52")
+	write := func(instances string) {
+		s.writeCPLB(guide, "")
+		s.replaceIn("cluster.yaml", first, instances)
+	}
+	write(first)
+	s.apply(0)
+
+	write(instance(address, ""))
+	s.says(s.apply(3), "virtualRouterID")
+	write(first + ", " + second)
+	s.loadOnVirtualAddress("the second address is added", func() { s.apply(0) })
+	write(second)
+	s.says(s.apply(0, "--dry-run"), "Clients that still use "+previous)
+	s.replaceIn("kubeconfig", previous, address)
+	s.loadOnVirtualAddress("the first address is deleted", func() { s.apply(0) })
+	for _, name := range guide {
+		s.sh(name, `test -z "$(ip -o addr show to `+previous+`)"`)
+	}
+	s.says(s.apply(0, "--dry-run", "--exit-code"), "The cluster matches")
+	s.status(0, "-f", s.path("cluster.yaml"), "--wait=30s")
+}
+
 // hangOnStop makes k0s ignore that it should stop, until systemd kills it. Its processes keep running then. k0s v1.36.3 sometimes does that,
 // because its load balancing can deadlock.
 func (s *site) hangOnStop(name string) {

@@ -103,6 +103,16 @@ func TestEdits(t *testing.T) {
 		s.says(s.apply(0, "--release-address", "old.example"), "restart on "+last)
 		s.sh(last, "! grep old.example /etc/k0s/k0s.yaml")
 	})
+	run("another URL for the same file", func(s *site) {
+		for _, content := range []string{"first", "second"} {
+			s.sh("worker-1", "echo "+content+" >/root/"+content)
+			s.write(final)
+			s.editFile("role: worker\n", "role: worker\n      files: [{src: 'file:///root/"+content+"', dst: /etc/downloaded}]\n")
+			s.apply(0)
+			s.sh("worker-1", "grep -x "+content+" /etc/downloaded")
+			s.apply(0, "--dry-run", "--exit-code")
+		}
+	})
 	for _, e := range s.edits() {
 		run(e.name, func(s *site) {
 			s.write(final)

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -108,7 +109,7 @@ func (r *run) observe() *health.Snapshot {
 func (r *run) observeFile() health.Address {
 	a := health.Address{Host: textOf(r.file.address), Internal: r.file.kind.isInternal()}
 	if r.file.kind.isK0s() {
-		a.Virtual = a.Host
+		a.Virtual = []string{a.Host}
 	}
 	for _, lb := range r.file.balancers {
 		a.Balancers = append(a.Balancers, lb.address.String())
@@ -234,7 +235,7 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 	c.CA, c.EtcdData, c.Token, c.PeerAddress = h.ca, h.data != nil, h.data != nil && h.token != nil, h.config.address
 	c.Unfinished.Update = h.previous != nil
 	c.Configured, c.ExternalAddress = h.config.exists(), textOf(h.config.external)
-	c.VirtualAddress, c.Balances = textOf(h.config.virtual), h.config.balances
+	c.VirtualAddresses, c.Balances = strings.Fields(textOf(h.config.virtual)), h.config.balances
 	if h.ca == "" || h.ca != ca {
 		return c
 	}

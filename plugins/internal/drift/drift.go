@@ -150,10 +150,18 @@ func (u *Update) compare(ctx context.Context, local *machine.Samples, known Know
 		}
 	}
 	if u.dynamic() {
-		u.Fields = slices.DeleteFunc(u.Fields, func(c config.Change) bool { return !config.IsPerHost(c.Path) })
+		u.Fields = slices.DeleteFunc(u.Fields, func(c config.Change) bool { return !config.IsReadAtStart(c.Path) })
 	}
 	u.Changes = u.describe()
 	return nil
+}
+
+// NewVersion is like Upgrade, but returns the version of a local binary if the cluster file has one.
+func (u *Update) NewVersion() string {
+	if u.Upgrade == "" {
+		return ""
+	}
+	return cmp.Or(u.wanted.Version, u.Upgrade)
 }
 
 // CheckUpgrade returns an error if the host can't change to a version of k0s.
@@ -175,8 +183,8 @@ func (u *Update) CheckUpgrade(to k0s.Version) error {
 func (d *Drift) Newer() string {
 	newest := ""
 	for _, u := range d.Hosts() {
-		to, err := k0s.ParseVersion(u.Upgrade)
-		if err == nil && k0s.Older(cmp.Or(newest, u.Upgrade), u.Service.Version) && u.CheckUpgrade(to) != nil {
+		to, err := k0s.ParseVersion(u.NewVersion())
+		if err == nil && k0s.Older(cmp.Or(newest, u.NewVersion()), u.Service.Version) && u.CheckUpgrade(to) != nil {
 			newest = u.Service.Version
 		}
 	}

@@ -60,7 +60,7 @@ func readInstalled(ctx context.Context, m *machine.Machine, local *machine.Sampl
 	if i.Upgrade, i.WrongBinary, err = m.FindUpgrade(ctx, local, i.Service.Version, wanted); err != nil {
 		return i, err
 	}
-	if i.Files, err = m.ChangedFiles(ctx, local, i.Upgrade != ""); err != nil {
+	if i.Files, err = m.ChangedFiles(ctx, local); err != nil {
 		return i, err
 	}
 	i.Moved, err = comparePlaces(ctx, m, i.Service.Args)

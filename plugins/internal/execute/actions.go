@@ -102,8 +102,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.CopyBundles(a)
 	case plan.UpdateNodes:
 		return e.updater.UpdateNodes(a)
-	case plan.MarkWorkers:
-		return e.updater.MarkWorkers(a)
+	case plan.MarkKubelets:
+		return e.updater.MarkKubelets(a)
 	case plan.UpdateClusterConfig:
 		return e.updater.UpdateClusterConfig()
 	case plan.UpdateControllers:

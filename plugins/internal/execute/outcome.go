@@ -88,7 +88,7 @@ func (e *Executor) leftToDo() []string {
 		switch {
 		case !m.Inspected && hasNode(m, nodes):
 			list = append(list, fmt.Sprintf("%v\nOnce this worker is back, run the same command again.", m.Problem))
-		case m.Failed() && wasDown(m):
+		case m.Failed() && e.mayStayDown(m):
 			list = append(list, fmt.Sprintf("%v\nOnce that's fixed, run the same command again.", m.Problem))
 		case slices.Contains(e.cp.Workers(), m):
 			if n := nodeOf(nodes, m); !n.Ready && !(n.NoNetwork && needsNetwork) {
@@ -103,17 +103,20 @@ func (e *Executor) leftToDo() []string {
 	return list
 }
 
-// wasDown reports whether k0s wasn't running on a known worker before the run.
-func wasDown(m *machine.Machine) bool { return m.Inspected && !m.New && !m.Active() }
+// mayStayDown reports whether k0s wasn't running on a known worker before the run, and the goal doesn't need it. Scripts
+// should only stop if something went wrong.
+func (e *Executor) mayStayDown(m *machine.Machine) bool {
+	_, needsAll := e.goal.(plan.Apply)
+	return !needsAll && m.Inspected && !m.New && !m.Active()
+}
 
-// failures returns an error for the workers on which this run failed. A worker that was already down isn't one, because
-// scripts should only stop if something went wrong.
+// failures returns an error for the workers on which this run failed.
 func (e *Executor) failures() error {
 	var lines []string
 	for _, m := range e.cp.All.Workers {
 		// Before the API was up, it wasn't known whether an unreachable worker is new.
 		isMissing := !m.Inspected && e.cp.Tolerates(m) && e.done.verified != nil && !hasNode(m, e.done.verified.Nodes)
-		if isMissing || m.Failed() && !wasDown(m) {
+		if isMissing || m.Failed() && !e.mayStayDown(m) {
 			lines = append(lines, indented(m.Problem.Error()))
 		}
 	}

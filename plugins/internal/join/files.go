@@ -90,7 +90,7 @@ func checkKeys(ctx context.Context, m, member *controlplane.Controller) error {
 	if err != nil {
 		return member.At(err)
 	}
-	changed, err := m.ChangedFiles(ctx, new(machine.Samples), false)
+	changed, err := m.ChangedFiles(ctx, new(machine.Samples))
 	if err != nil {
 		return err
 	}

@@ -170,6 +170,9 @@ func (lb *LoadBalancer) Problems() []error {
 	return problems
 }
 
+// spareServers is how many controllers can join before HAProxy has to reload, which adds as many again.
+const spareServers = 4
+
 // spec returns the HAProxy settings from the LoadBalancer document.
 func spec(lb *config.LoadBalancer) haproxy.Spec {
 	s := haproxy.Spec{
@@ -177,7 +180,7 @@ func spec(lb *config.LoadBalancer) haproxy.Spec {
 		Ports:      haproxy.Ports(lb.Ports),
 		Balance:    lb.Balance,
 		Check:      haproxy.CheckMode(lb.Check),
-		Spares:     lb.SpareServers,
+		Spares:     spareServers,
 		ConfigPath: lb.ConfigPath,
 	}
 	if a, err := netip.ParseAddr(lb.Address); err == nil && a.Is6() {

@@ -38,20 +38,20 @@ func TestSpec(t *testing.T) {
 	}{
 		"readyz": {
 			config.LoadBalancer{Name: "control-plane", Ports: ports, Balance: "leastconn", Check: config.CheckReadyz,
-				ConfigPath: "/etc/haproxy/haproxy.cfg", Stats: config.Stats{Listen: ":9000"}, SpareServers: 3},
+				ConfigPath: "/etc/haproxy/haproxy.cfg", Stats: config.Stats{Listen: ":9000"}},
 			func(s haproxy.Spec) haproxy.Spec {
 				s.Name, s.Ports, s.Balance, s.Check = "control-plane", haproxy.Ports(ports), "leastconn", haproxy.CheckReadyz
-				s.StatsListen, s.Spares, s.ConfigPath = ":9000", 3, "/etc/haproxy/haproxy.cfg"
+				s.StatsListen, s.Spares, s.ConfigPath = ":9000", spareServers, "/etc/haproxy/haproxy.cfg"
 				s.CAFile, s.ClientFile = haproxy.DefaultCAFile, haproxy.DefaultClientFile
 				return s
 			},
 		},
 		"tls, without stats": {
 			config.LoadBalancer{Name: "x", Ports: ports, Balance: "roundrobin", Check: config.CheckTLS,
-				ConfigPath: "/etc/h.cfg", Stats: config.Stats{Listen: ":9000", Disabled: true}, SpareServers: 1},
+				ConfigPath: "/etc/h.cfg", Stats: config.Stats{Listen: ":9000", Disabled: true}},
 			func(s haproxy.Spec) haproxy.Spec {
 				s.Name, s.Ports, s.Balance, s.Check = "x", haproxy.Ports(ports), "roundrobin", haproxy.CheckTLS
-				s.Spares, s.ConfigPath = 1, "/etc/h.cfg"
+				s.Spares, s.ConfigPath = spareServers, "/etc/h.cfg"
 				return s
 			},
 		},

@@ -17,7 +17,6 @@ func TestPolicyMatchesConfiguration(t *testing.T) {
 		"TLS check":                    func(lb *config.LoadBalancer) { lb.Check = config.CheckTLS },
 		"no statistics page":           func(lb *config.LoadBalancer) { lb.Stats.Disabled = true },
 		"IPv6":                         func(lb *config.LoadBalancer) { lb.Address = "fd00::10" },
-		"no spare servers":             func(lb *config.LoadBalancer) { lb.SpareServers = 0 },
 		"different path and algorithm": func(lb *config.LoadBalancer) { lb.ConfigPath, lb.Balance = "/etc/h.cfg", "random" },
 		"different port":               func(lb *config.LoadBalancer) { lb.Ports.KubeAPI = 7443 },
 	} {

@@ -2,6 +2,7 @@ package loadbalancer
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -51,10 +52,7 @@ func (lb *LoadBalancer) isOurs(address netip.Addr) bool { return lb.HasAddress(a
 func CheckNewAddress(ctx context.Context, cp *controlplane.Scope) []error {
 	address := cp.File.LoadBalancer.Address
 	err := machine.Each(ctx, cp.Hosts(), cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
-		if _, err := machine.Resolve(ctx, m.Conn, address); err != nil {
-			return fmt.Errorf("resolving the new address %s: %w: add the name to DNS, or to /etc/hosts", address, err)
-		}
-		return nil
+		return m.CheckResolves(ctx, address)
 	})
 	if err == nil {
 		_, err = probeNewAddress(ctx, cp)
@@ -100,7 +98,7 @@ func AwaitNewAddress(cp *controlplane.Scope) step.Step {
 
 // CheckUnneeded returns an error if the control plane's address is a name for one of these previous addresses.
 func CheckUnneeded(ctx context.Context, cp *controlplane.Scope, previous []string) error {
-	address := cp.File.LoadBalancer.Address
+	address := cmp.Or(cp.File.Cluster.K0s.Config.ExternalAddress(), cp.File.LoadBalancer.Address)
 	found, err := resolve(ctx, cp.Seed, address)
 	for _, a := range found {
 		if slices.Contains(previous, a.String()) {

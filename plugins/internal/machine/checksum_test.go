@@ -121,7 +121,7 @@ func TestDiffsOfFilesHideSecrets(t *testing.T) {
 		m, conn := w.Machines()[3], w.Hosts["10.10.20.2"]
 		conn.Files["/etc/a"] = "same\nprevious\n"
 		conn.Answer = func(string) (string, error) { return c.mode + " root 0 root 0 12:abc  -", nil }
-		files, err := m.ChangedFiles(t.Context(), new(machine.Samples), false)
+		files, err := m.ChangedFiles(t.Context(), new(machine.Samples))
 		if err != nil || len(files) != 1 {
 			t.Fatalf("%s: got %v, %v", name, files, err)
 		}

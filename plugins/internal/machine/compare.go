@@ -19,6 +19,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
@@ -66,6 +67,11 @@ func fingerprint(content io.ReaderAt, size int64) (string, error) {
 	return fmt.Sprintf("%d:%x", size, sum.Sum(nil)), err
 }
 
+func fingerprintOf(text string) string {
+	sum, _ := fingerprint(strings.NewReader(text), int64(len(text))) // reading a string can't fail
+	return sum
+}
+
 // fingerprintScript prints one line for each argument, with the fields of fileState.
 const fingerprintScript = shell.FileFunctions + `for file; do
 	if open_file "$file"; then
@@ -93,6 +99,9 @@ func (s fileState) size() int64 {
 	size, _ := strconv.ParseInt(digits, 10, 64)
 	return size
 }
+
+// contains reports whether a text is the file's whole content.
+func (s fileState) contains(text string) bool { return s.fingerprint == fingerprintOf(text) }
 
 func (m *Machine) fileStates(ctx context.Context, paths ...string) ([]fileState, error) {
 	if len(paths) == 0 {
@@ -122,8 +131,9 @@ type Copy struct {
 }
 
 func (c Copy) matches(s fileState) bool {
+	perm, err := strconv.ParseUint(c.Entry.Perm, 8, 32) // without perm, the mode would depend on each user's umask
 	return s.fingerprint != "missing" && cmp.Or(c.fingerprint, s.fingerprint) == s.fingerprint &&
-		modeOf(c.Entry, s.mode.Perm()) == s.mode.Perm() &&
+		(err != nil || fs.FileMode(perm) == s.mode) &&
 		slices.Contains([]string{"", s.user, s.uid}, c.Entry.User) &&
 		slices.Contains([]string{"", s.group, s.gid}, c.Entry.Group)
 }
@@ -132,8 +142,7 @@ func (c Copy) matches(s fileState) bool {
 func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 	switch {
 	case f.Data != "":
-		sum, err := fingerprint(strings.NewReader(f.Data), int64(len(f.Data)))
-		return []Copy{{Path: destination(f, f.Name), Entry: f, fingerprint: sum}}, err
+		return []Copy{{Path: destination(f, f.Name), Entry: f, fingerprint: fingerprintOf(f.Data)}}, nil
 	case f.IsURL():
 		return []Copy{{Path: downloaded(f), Entry: f}}, nil
 	}
@@ -151,9 +160,9 @@ func (s *Samples) copies(f *config.UploadFile) ([]Copy, error) {
 	return all, err
 }
 
-// ChangedFiles returns the files whose content, mode or owner differs from the cluster file. The content of a URL isn't
-// compared. But with an upgrade, a URL that contains the version has changed.
-func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool) ([]Copy, error) {
+// ChangedFiles returns the files whose content, mode or owner differs from the cluster file. It doesn't download URLs.
+// Such a file is unchanged if the host has got it from that URL.
+func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, error) {
 	var all, changed []Copy
 	for _, f := range m.files() {
 		copies, err := local.copies(f)
@@ -162,14 +171,42 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples, upgrade bool
 		}
 		all = append(all, copies...)
 	}
-	states, err := m.fileStates(ctx, Paths(all)...)
-	for i, s := range states {
-		if !all[i].matches(s) || upgrade && all[i].Entry.K0sVersion != "" {
-			all[i].hidden = s.fingerprint != "missing" && (s.mode&0o004 == 0 || s.size() > maxDiffSize)
-			changed = append(changed, all[i])
+	paths := Paths(all)
+	for _, c := range all {
+		if c.Entry.IsURL() {
+			paths = append(paths, receiptPath(c.Entry))
 		}
 	}
-	return changed, err
+	states, err := m.fileStates(ctx, paths...)
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range all {
+		s := states[i]
+		if !c.matches(s) || c.Entry.IsURL() && !states[slices.Index(paths, receiptPath(c.Entry))].contains(s.fingerprint) {
+			c.hidden = s.fingerprint != "missing" && (s.mode&0o004 == 0 || s.size() > maxDiffSize)
+			changed = append(changed, c)
+		}
+	}
+	return changed, nil
+}
+
+// receiptPath returns the file in which a host keeps the fingerprint of what it has downloaded. Each URL has its own, so
+// a rollback needn't restore it. The name is a hash, because URLs can contain secrets.
+func receiptPath(f *config.UploadFile) string {
+	return fmt.Sprintf("%s/%x", k0s.ReceiptDir, sha256.Sum256([]byte(downloaded(f)+"\n"+f.Source)))
+}
+
+// writeReceipt records that the host has just downloaded an entry's URL.
+func (m *Machine) writeReceipt(ctx context.Context, f *config.UploadFile) error {
+	states, err := m.fileStates(ctx, downloaded(f))
+	if err != nil {
+		return err
+	}
+	if err := m.makeDir(ctx, &config.UploadFile{DirPerm: "0700"}, receiptPath(f)); err != nil {
+		return err
+	}
+	return m.Conn.WriteFile(ctx, receiptPath(f), []byte(states[0].fingerprint), 0o600)
 }
 
 // WithoutFiles returns the entries for all of a host's files, except for those with these paths.

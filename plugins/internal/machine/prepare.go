@@ -108,7 +108,7 @@ func (m *Machine) PutFile(ctx context.Context, s *Settings, f *config.UploadFile
 		if err := m.Conn.Script(ctx, downloadFileCommand(f, to, mode)); err != nil {
 			return fmt.Errorf("downloading file %s: %w", withoutSecrets(f.Source), err)
 		}
-		return nil
+		return m.writeReceipt(ctx, f)
 	}
 	list, err := placements(f)
 	if err != nil {

@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -13,6 +14,14 @@ import (
 func (m *Machine) bypasses(lb *config.LoadBalancer) bool {
 	address, _ := kube.ServerHost(m.kubelet.server)
 	return !m.New && !lb.Internal() && !config.SameAddress(address, lb.Address)
+}
+
+// CheckResolves returns an error if the host can't resolve a new address of the control plane.
+func (m *Machine) CheckResolves(ctx context.Context, address string) error {
+	if _, err := Resolve(ctx, m.Conn, address); err != nil {
+		return fmt.Errorf("resolving the new address %s: %w: add the name to DNS, or to /etc/hosts", address, err)
+	}
+	return nil
 }
 
 // Repoint changes the kubelet's server while k0s is stopped. If it's interrupted, the next run starts k0s and makes the

@@ -47,7 +47,7 @@ func TestSmallFileCanReplaceALargeOne(t *testing.T) {
 	w := machinetest.New(t, strings.Replace(machinetest.ClusterFile, "role: worker,", entry, 1))
 	m := w.Machines()[3]
 	holdLargeFile(w.Hosts["10.10.20.2"], "/etc/a", "644")
-	files, err := m.ChangedFiles(t.Context(), new(machine.Samples), false)
+	files, err := m.ChangedFiles(t.Context(), new(machine.Samples))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("got %v, %v", files, err)
 	}

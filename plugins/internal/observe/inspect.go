@@ -97,12 +97,12 @@ func (o *Controllers) disownReused() {
 	staying := machine.Filter(members, func(m *controller) bool { return !m.Entry.Reset })
 	for _, m := range members {
 		uses := func(address string) bool {
-			return address != "" &&
-				(config.SameAddress(m.found.ExternalAddress, address) || config.SameAddress(m.found.VirtualAddress, address))
+			return address != "" && (config.SameAddress(m.found.ExternalAddress, address) ||
+				slices.Contains(m.found.VirtualAddresses, ipaddr.Canonical(address)))
 		}
 		isPeer := func(other *controller) bool {
-			known := append(other.Config.SANs(), other.found.ExternalAddress, other.found.VirtualAddress)
-			hasNone := m.found.ExternalAddress == "" && m.found.VirtualAddress == ""
+			known := slices.Concat(other.Config.SANs(), []string{other.found.ExternalAddress}, other.found.VirtualAddresses)
+			hasNone := m.found.ExternalAddress == "" && len(m.found.VirtualAddresses) == 0
 			return other.found.CA == m.found.CA && (hasNone || slices.ContainsFunc(known, uses))
 		}
 		inFile := o.file.LoadBalancer.Address
@@ -209,7 +209,7 @@ func (m *controller) identify(ctx context.Context) error {
 	c.Token = c.EtcdData && hasToken
 	c.PeerAddress, _ = ipaddr.Parse(m.Config.PeerAddress())
 	c.Configured, c.ExternalAddress = m.Config != nil, m.Config.ExternalAddress()
-	c.VirtualAddress, c.Balances = m.Config.VirtualAddress(), m.Config.CPLB()
+	c.VirtualAddresses, c.Balances = m.Config.VirtualAddresses(), m.Config.CPLB()
 	m.found = c
 	return nil
 }

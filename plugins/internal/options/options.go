@@ -223,7 +223,7 @@ func (o *Options) Address(lb *config.LoadBalancer) health.Address {
 	lb = cmp.Or(o.ignored, lb)
 	a := health.Address{Host: lb.Address, Internal: lb.Internal(), BalancerName: lb.Name}
 	if lb.CPLB {
-		a.Virtual = o.Cluster.Cluster.K0s.Config.VirtualAddress()
+		a.Virtual = o.Cluster.Cluster.K0s.Config.VirtualAddresses()
 	}
 	for _, h := range lb.Hosts {
 		a.Balancers = append(a.Balancers, h.Address())

@@ -110,7 +110,7 @@ func checkCPLB(cp *controlplane.Scope) []error {
 			continue
 		}
 		switch source := m.Config.UnicastSource(); {
-		case !on || !config.SameAddress(m.Config.VirtualAddress(), lb.Address):
+		case !on || !slices.Contains(m.Config.VirtualAddresses(), lb.Address):
 			problems = append(problems, fmt.Errorf("%s: %s: k0s's own load balancing is off, or doesn't have the "+
 				"address %s: correct controlPlaneLoadBalancing there or in the cluster file", m.Conn.Name(),
 				k0s.ConfigPath, lb.Address))

@@ -91,11 +91,11 @@ func TestInstallHelper(t *testing.T) {
 		}
 		h.Files[lbhelper.DefaultPolicyPath] = string(text)
 		h.Forget()
-		w.File.LoadBalancer.SpareServers = 7
+		w.File.LoadBalancer.Balance = "random"
 		if err := s.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if p := policyOn(t, h); p.MaxServers != 40 || p.Spares != 7 || len(p.Networks) != 3 || strings.Contains(h.Did(), "upload") {
+		if p := policyOn(t, h); p.MaxServers != 40 || p.Balance != "random" || len(p.Networks) != 3 || strings.Contains(h.Did(), "upload") {
 			t.Errorf("got %+v after:\n%s", p, h.Did())
 		}
 	})

@@ -45,12 +45,12 @@ done`
 
 // removeKeys removes the syncer's key for the configured user, and for those that can run the helper. Someone with
 // another SSH user may have installed it. A leftover key would work again with the next cluster's helper.
-func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured string) error {
+func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured ...string) error {
 	out, err := h.Conn.Output(ctx, shell.Script(helperUsers), nil)
 	if err != nil {
 		return err
 	}
-	for _, user := range append(machine.Filter(strings.Fields(out), config.IsUserName), configured) {
+	for _, user := range append(machine.Filter(strings.Fields(out), config.IsUserName), configured...) {
 		a, err := readAccess(ctx, h, user)
 		if err == nil {
 			err = a.writeKeys(ctx, h, withoutKey(a.keys))
@@ -60,6 +60,18 @@ func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured 
 		}
 	}
 	return nil
+}
+
+// revokeOthers takes the access away from the syncer's previous user, if this user doesn't have the key yet.
+func (a *access) revokeOthers(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
+	if !bytes.Equal(withoutKey(a.keys), a.keys) {
+		return nil
+	}
+	err := removeKeys(ctx, h)
+	if err == nil && a.sudoers != nil && a.sudoersRule() == nil {
+		_, err = h.Conn.Output(ctx, shell.Remove(sudoersPath), nil)
+	}
+	return err
 }
 
 // withoutKey returns the content of authorized_keys without the lines that authorize wrote.

@@ -34,7 +34,18 @@ func (r *Updater) CheckSettings(ctx context.Context, p plan.Plan) []error {
 	invalid := machine.Each(ctx, validated, r.cp.Parallel, func(ctx context.Context, u *drift.Update) error {
 		return checkConfig(ctx, u, u.K0s.Binary, u.Config.ComponentArgs())
 	})
-	return machine.Problems(errors.Join(invalid, machine.Each(ctx, affected, r.cp.Parallel, checkFiles)))
+	return machine.Problems(errors.Join(invalid, machine.Each(ctx, affected, r.cp.Parallel, checkFiles),
+		machine.Each(ctx, affected, r.cp.Parallel, checkExternalAddress)))
+}
+
+// checkExternalAddress returns an error if a controller can't resolve its new externalAddress. That's only an ordinary
+// setting with k0s's own load balancing. Otherwise, plan.NewAddressIsOurs checks it.
+func checkExternalAddress(ctx context.Context, u *drift.Update) error {
+	address := u.Config.ExternalAddress()
+	if address == "" || !slices.ContainsFunc(u.Fields, func(c config.Change) bool { return c.Path == "spec.api.externalAddress" }) {
+		return nil
+	}
+	return u.CheckResolves(ctx, address)
 }
 
 // checkFiles returns an error if a controller would lack a file that its new k0s.yaml names.
@@ -47,10 +58,16 @@ func checkFiles(ctx context.Context, u *drift.Update) error {
 
 // checkVersion returns an error if a host can't change to its new version.
 func checkVersion(u *drift.Update) error {
-	if to, err := k0s.ParseVersion(u.Upgrade); err == nil { // the version of a local binary isn't known yet
-		return u.CheckUpgrade(to)
+	to, err := k0s.ParseVersion(u.NewVersion())
+	if err != nil { // the version of a local binary isn't known yet
+		return nil
 	}
-	return nil
+	keepsBinary := u.Upgrade != u.Entry.K0sBinaryPath && (u.Entry.K0sBinaryPath != "" || u.Entry.UseExistingK0s)
+	if keepsBinary && !k0s.SameVersion(u.Facts.K0sVersion, u.NewVersion()) {
+		return fmt.Errorf("its k0s binary is %s, but spec.k0s.version is %s: replace the binary in k0sBinaryPath, or with "+
+			"useExistingK0s the one on the host", u.Facts.K0sVersion, to)
+	}
+	return u.CheckUpgrade(to)
 }
 
 // checkImmutable returns an error if a setting differs that can't change on a running host.

@@ -39,7 +39,7 @@ func (r *Updater) UpdateClusterConfig() step.Step {
 func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 	cp, lb, updates := r.cp, r.lb, r.updates(a.Hosts)
 	return step.Step{
-		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, false)) },
+		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, nil)) },
 		Run: func(ctx context.Context) error {
 			nodes, err := cp.Nodes(ctx)
 			if err != nil {
@@ -102,6 +102,9 @@ func (r *Updater) RestartControllers(a plan.RestartControllers) step.Step {
 				return err
 			}
 			if err := restart.Run(ctx, cp.Report); err != nil {
+				return err
+			}
+			if err := r.markRestarted(ctx, cp.Observed(m).Node, a.Marked); err != nil {
 				return err
 			}
 			cp.Report.Host(m.Name()).Done("restarted")

@@ -65,9 +65,9 @@ func (r *Updater) Preview(v *preview.Preview, stage plan.Stage) {
 		case plan.UpdateClusterConfig:
 			v.Append(preview.Update, "the ClusterConfig object", r.drift.Dynamic.Changes...)
 		case plan.UpdateControllers:
-			change(preview.Update, r.shown(a.Hosts, false))
+			change(preview.Update, r.shown(a.Hosts, nil))
 		case plan.UpdateWorkers:
-			change(preview.Update, r.shown(a.Hosts, a.NewConfig))
+			change(preview.Update, r.shown(a.Hosts, a.Marked))
 		case plan.RenewKubeconfigs:
 			for _, line := range DescribeRenewals(a.Admins) {
 				v.Append(preview.Update, "your kubeconfig", drift.Change{Where: "file", Text: line})
@@ -92,13 +92,13 @@ func (r *Updater) withJoining(hosts []plan.Host) []*drift.Update {
 
 // shown returns copies of the hosts' updates with everything that the user has to see. That includes the source of the
 // new k0s and the hooks, because both run as root.
-func (r *Updater) shown(hosts []plan.Host, newConfig bool) []*drift.Update {
+func (r *Updater) shown(hosts []plan.Host, marked []string) []*drift.Update {
 	var all []*drift.Update
 	for _, original := range r.withJoining(hosts) {
 		u := *original
 		u.Changes = slices.Clone(u.Changes)
 		add := func(where, text string) { u.Changes = append(u.Changes, drift.Change{Where: where, Text: text}) }
-		if newConfig {
+		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && slices.Contains(marked, n.Name) {
 			add("k0s", "restart with the new configuration")
 		}
 		if u.Upgrade != "" {

@@ -104,7 +104,7 @@ func factsOf(cp *controlplane.Scope, compared *drift.Drift) map[string]health.Dr
 		d := health.Drift{
 			Changes: texts(u.Changes), Immutable: machine.CauseOf(u.At(checkImmutable(u))),
 			Running: u.Running, Bundles: len(bundlesOf(u)) > 0,
-			Version: u.Service.Version, Upgrade: u.Upgrade, BadVersion: machine.CauseOf(u.At(checkVersion(u))),
+			Version: u.Service.Version, Upgrade: u.NewVersion(), BadVersion: machine.CauseOf(u.At(checkVersion(u))),
 			PreviousVersion: u.Service.PreviousVersion,
 		}
 		if u.Controller != nil {
@@ -137,7 +137,8 @@ func texts(changes []drift.Change) []string {
 func hasWorkerConfig(fields []config.Change) bool {
 	return slices.ContainsFunc(fields, func(c config.Change) bool {
 		return slices.ContainsFunc([]string{"spec.workerProfiles", "spec.featureGates",
-			"spec.network.nodeLocalLoadBalancing", "spec.images.pause", "spec.network.clusterDomain"},
+			"spec.network.nodeLocalLoadBalancing", "spec.network.clusterDomain",
+			"spec.images.pause", "spec.images.repository", "spec.images.default_pull_policy"},
 			func(prefix string) bool { return strings.HasPrefix(c.Path, prefix) })
 	})
 }

@@ -2,6 +2,7 @@ package update
 
 import (
 	"context"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
@@ -11,26 +12,44 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
-// MarkWorkers carries out plan.MarkWorkers.
-func (r *Updater) MarkWorkers(a plan.MarkWorkers) step.Step {
+// MarkKubelets carries out plan.MarkKubelets.
+func (r *Updater) MarkKubelets(a plan.MarkKubelets) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
-		return each(ctx, r.cp.Settings, r.updates(a.Hosts), func(ctx context.Context, u *drift.Update) error {
-			return u.K0s.KeepPrevious(ctx, u.ServiceName())
-		})
+		k, err := r.cp.API(ctx)
+		if err != nil {
+			return err
+		}
+		return host.Each(ctx, a.Nodes, r.cp.Parallel, k.MarkForRestart)
 	}}
+}
+
+// markRestarted undoes MarkKubelets for a Node, if it's among the marked ones.
+func (r *Updater) markRestarted(ctx context.Context, node string, marked []string) error {
+	if !slices.Contains(marked, node) {
+		return nil
+	}
+	k, err := r.cp.API(ctx)
+	if err != nil {
+		return err
+	}
+	return k.MarkRestarted(ctx, node)
 }
 
 // UpdateWorkers carries out plan.UpdateWorkers.
 func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 	return step.Step{
-		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, a.NewConfig)) },
+		Detail: func(ctx context.Context) ([]string, error) { return detail(ctx, r.shown(a.Hosts, a.Marked)) },
 		Run: func(ctx context.Context) error {
 			nodes, err := r.cp.Nodes(ctx)
 			if err != nil {
 				return err
 			}
 			return inBatches(ctx, r.updates(a.Hosts), a.BatchSize, func(ctx context.Context, u *drift.Update) error {
-				return r.updateWorker(ctx, newAttempt(r.cp, u, nodes), u.In(a.Drain), a.Taint)
+				worker := newAttempt(r.cp, u, nodes)
+				if err := r.updateWorker(ctx, worker, u.In(a.Drain), a.Taint); err != nil || !worker.Applied {
+					return err
+				}
+				return r.markRestarted(ctx, worker.node.Name, a.Marked)
 			})
 		},
 	}

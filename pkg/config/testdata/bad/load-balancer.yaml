@@ -30,7 +30,6 @@ spec:
   check: http
   configPath: haproxy.cfg
   stats: {listen: "9000"}
-  spareServers: -1
   drainTimeout: 30
 ---
 apiVersion: kubectl-ha.io/v1alpha1

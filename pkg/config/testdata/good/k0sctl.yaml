@@ -126,6 +126,5 @@ spec:
   check: tls
   configPath: /etc/haproxy/conf.d/k0s.cfg
   stats: {listen: "127.0.0.1:9001"}
-  spareServers: 2
   drainTimeout: 1m30s
 ---

@@ -89,10 +89,14 @@ func TestFirstArgumentSelectsTheCommand(t *testing.T) {
 	}
 }
 
-func TestHelpGroupsTheCommands(t *testing.T) {
-	streams, _, out, _ := genericiooptions.NewTestIOStreams()
-	Main([]string{install(t, "kubectl", "kubectl-ha"), "--help"}, streams)
-	golden.Compare(t, "help", out.String())
+// TestHelpLayout checks the groups of commands and flags. TestReference in test/docs checks each command's text.
+func TestHelpLayout(t *testing.T) {
+	program := install(t, "kubectl", "kubectl-ha")
+	for name, line := range map[string]string{"help": "--help", "help-eject": "eject --help"} {
+		streams, _, out, _ := genericiooptions.NewTestIOStreams()
+		Main(append([]string{program}, strings.Fields(line)...), streams)
+		golden.Compare(t, name, out.String())
+	}
 }
 
 func TestErrorsAreFiltered(t *testing.T) {

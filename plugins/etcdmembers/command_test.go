@@ -11,26 +11,7 @@ import (
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
-	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
-
-func TestHelp(t *testing.T) {
-	var all strings.Builder
-	for _, args := range [][]string{
-		{}, {"remove"}, {"promote"}, {"move-leader"}, {"snapshot"}, {"defrag"}, {"alarms"}, {"alarms", "disarm"},
-	} {
-		command := New(genericiooptions.NewTestIOStreamsDiscard())
-		var out bytes.Buffer
-		command.SetOut(&out)
-		command.SetArgs(append(args, "--help"))
-		if err := command.Execute(); err != nil {
-			t.Fatal(err)
-		}
-		text, _, _ := strings.Cut(out.String(), "\nSSH flags:")
-		all.WriteString("# " + strings.Join(append([]string{"etcd-members"}, args...), " ") + "\n" + text + "\n")
-	}
-	golden.Compare(t, "help", all.String())
-}
 
 func TestWrongCommandLines(t *testing.T) {
 	for name, c := range map[string]struct {

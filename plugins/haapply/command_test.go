@@ -20,19 +20,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preview"
-	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
-
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out strings.Builder
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
-}
 
 // says reports whether an error has this text. An empty text stands for no error.
 func says(err error, text string) bool {

@@ -1,7 +1,6 @@
 package habackup
 
 import (
-	"bytes"
 	"io"
 	"os"
 	"path/filepath"
@@ -22,17 +21,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
-
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out bytes.Buffer
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
-}
 
 // run runs a command line that fails before it connects to a host.
 func run(args ...string) error {

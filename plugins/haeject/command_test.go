@@ -13,7 +13,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/options"
-	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
 // clusterFile has two controllers, a worker and a load balancer.
@@ -41,17 +40,6 @@ func put(t *testing.T) string {
 		t.Fatal(err)
 	}
 	return path
-}
-
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out bytes.Buffer
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
 }
 
 func TestInvalidCommandLines(t *testing.T) {

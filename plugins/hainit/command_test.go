@@ -45,17 +45,6 @@ spec:
     - ssh: {address: 10.10.4.10, user: root}
 `
 
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out bytes.Buffer
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
-}
-
 func TestInvalidCommandLines(t *testing.T) {
 	dir := t.TempDir()
 	good, withoutBalancer := filepath.Join(dir, "good.yaml"), filepath.Join(dir, "cfctl.yaml")

@@ -68,17 +68,6 @@ func complete(t *testing.T, file string, targets ...string) *Options {
 	return o
 }
 
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out bytes.Buffer
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
-}
-
 func TestInvalidCommandLines(t *testing.T) {
 	good := write(t, clusterFile)
 	brackets := write(t, strings.Replace(clusterFile, "  hosts:\n    - role", "  hosts: [{role: controller, ssh: {address: 10.10.9.9}}]\n  host:\n    - role", 1))

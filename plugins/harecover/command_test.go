@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"k8s.io/cli-runtime/pkg/genericiooptions"
-
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd/etcdtest"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -19,17 +17,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
 	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
-
-func TestHelp(t *testing.T) {
-	command := New(genericiooptions.NewTestIOStreamsDiscard())
-	var out bytes.Buffer
-	command.SetOut(&out)
-	command.SetArgs([]string{"--help"})
-	if err := command.Execute(); err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out.String())
-}
 
 // lostQuorum returns the state in which only cp1 survives, with its hosts and the plan of its recovery.
 func lostQuorum(t *testing.T) (*observe.Observer, *health.Snapshot, plan.Plan) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
-	"github.com/kubectl-ha/kubectl-ha/test/golden"
 )
 
 func run(args ...string) (string, error) {
@@ -21,14 +20,6 @@ func run(args ...string) (string, error) {
 	command.SetArgs(args)
 	err := command.Execute()
 	return out.String(), err
-}
-
-func TestHelp(t *testing.T) {
-	out, err := run("--help")
-	if err != nil {
-		t.Fatal(err)
-	}
-	golden.Compare(t, "help", out)
 }
 
 func TestInvalidCommandLines(t *testing.T) {

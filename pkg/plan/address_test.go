@@ -32,7 +32,8 @@ func (d draft) editOwnBalancing(running ...string) {
 		c := &d.Controllers[i]
 		c.Balances, c.VirtualAddresses, c.ExternalAddress = true, running, ""
 	}
-	d.Endpoint.Balancers, d.Workers[0].Server = nil, "https://"+oldAddress+":6443"
+	d.Endpoint.Balancers, d.Endpoint.URL = nil, "https://"+newAddress+":6443"
+	d.Workers[0].Server = "https://" + oldAddress + ":6443"
 }
 
 // replaceBalancer adds `reset: true` to lb1, and lb2 to the cluster file.

@@ -50,10 +50,16 @@ func TestPrepare(t *testing.T) {
 	if got := strings.Join(lines, "\n"); err != nil || got != want {
 		t.Errorf("detail:\n%s, %v", got, err)
 	}
+	h := w.Hosts["10.10.0.2"]
+	h.Answer = func(command string) (string, error) {
+		if strings.Contains(command, "about=$(stat") { // for the download's receipt
+			return "700 root 0 root 0 12:abc  -", nil
+		}
+		return "", nil
+	}
 	if err := s.Run(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	h := w.Hosts["10.10.0.2"]
 	if h.Files["/etc/motd"] != "hello\n" || h.Files["/var/lib/k0s/images/a.tar"] != "content of images/a.tar" ||
 		h.Modes["/var/lib/k0s/images/a.tar"] != 0o640 {
 		t.Errorf("files: %v, %v", h.Files, h.Modes)
@@ -81,7 +87,7 @@ DOWNLOAD && chmod 0700 "$part" && end_file`
 	got := strings.ReplaceAll(h.Did(), shell.FileFunctions, "")
 	got = regexp.MustCompile(`(?s)\w{64}\nopen_file.*?try again"`).ReplaceAllString(got, "OPEN")
 	got = regexp.MustCompile(`locate_name.*fi; \}`).ReplaceAllString(got, "DOWNLOAD")
-	if got != did {
+	if rest, found := strings.CutPrefix(got, did); !found || !strings.Contains(rest, "write "+k0s.ReceiptDir) {
 		t.Errorf("did:\n%s", got)
 	}
 	for _, address := range []string{"10.10.1.2", "10.10.2.2"} {

@@ -103,6 +103,19 @@ func TestEdits(t *testing.T) {
 		s.says(s.apply(0, "--release-address", "old.example"), "restart on "+last)
 		s.sh(last, "! grep old.example /etc/k0s/k0s.yaml")
 	})
+	run("an interruption loses no restart of a kubelet", func(s *site) {
+		s.write(final)
+		s.apply(0)
+		s.editFile("failCgroupV1: false", "failCgroupV1: false, maxPods: 77")
+		s.killedAt("restart-controllers", haApply, "--yes")
+		s.apply(0)
+		for _, name := range []string{last, "worker-1"} {
+			s.awaitCommand(first, "k0s kubectl get node "+name+" -o jsonpath={.status.capacity.pods} | grep -x 77")
+		}
+		s.apply(0, "--dry-run", "--exit-code")
+		s.write(final)
+		s.apply(0)
+	})
 	run("another URL for the same file", func(s *site) {
 		for _, content := range []string{"first", "second"} {
 			s.sh("worker-1", "echo "+content+" >/root/"+content)

@@ -43,7 +43,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 
 	// Setting up hosts.
 	case plan.PrepareHosts:
-		return machine.Prepare(s, e.machines(a.Hosts))
+		return machine.Prepare(s, e.machines(a.Hosts), cp.Version())
 	case plan.CopyFiles:
 		return join.CopyFiles(cp, e.found.files)
 	case plan.RunHooks:

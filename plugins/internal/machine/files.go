@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,11 +18,14 @@ import (
 )
 
 // files returns the host's entries in the cluster file, with the placeholders in their URLs replaced.
-func (m *Machine) files() []*config.UploadFile {
+func (m *Machine) files() []*config.UploadFile { return m.filesFor("") }
+
+// filesFor is like files, for another version of k0s than the one in the cluster file, unless it's empty.
+func (m *Machine) filesFor(k0sVersion string) []*config.UploadFile {
 	files := slices.Clone(m.Entry.Files)
 	for i, f := range files {
 		if f.IsURL() {
-			version, _ := k0s.ParseVersion(f.K0sVersion) // it's valid, or the URL doesn't need it
+			version, _ := k0s.ParseVersion(cmp.Or(k0sVersion, f.K0sVersion)) // it's valid, or the URL doesn't need it
 			own := *f
 			own.Source = k0s.DownloadURL(f.Source, version, m.Facts.Arch)
 			files[i] = &own

@@ -16,15 +16,18 @@ import (
 )
 
 // Prepare copies the files of new hosts. It also sets the hostname of new controllers, if others have the same one.
-func Prepare(s *Settings, hosts []*Machine) step.Step {
+// k0sVersion is the one that the hosts join with, if the cluster exists: they need the images of that version.
+func Prepare(s *Settings, hosts []*Machine, k0sVersion string) step.Step {
 	changing := func() []*Machine {
 		return Filter(Working(hosts), func(m *Machine) bool { return m.needsHostname() || len(m.Entry.Files) > 0 })
 	}
 	return step.Step{
 		Skip:   step.SkipIfNone(changing, "no new host needs it"),
-		Detail: func(context.Context) ([]string, error) { return detailPrepare(changing()) },
+		Detail: func(context.Context) ([]string, error) { return detailPrepare(changing(), k0sVersion) },
 		Run: func(ctx context.Context) error {
-			return s.EachHost(ctx, changing(), func(ctx context.Context, m *Machine) error { return m.prepare(ctx, s) })
+			return s.EachHost(ctx, changing(), func(ctx context.Context, m *Machine) error {
+				return m.prepare(ctx, s, k0sVersion)
+			})
 		},
 	}
 }
@@ -34,13 +37,13 @@ func (m *Machine) needsHostname() bool {
 	return m.namesake && m.Entry.Hostname != "" && m.Entry.Hostname != m.Facts.Hostname
 }
 
-func detailPrepare(hosts []*Machine) ([]string, error) {
+func detailPrepare(hosts []*Machine, k0sVersion string) ([]string, error) {
 	var lines []string
 	for _, m := range hosts {
 		if m.needsHostname() {
 			lines = append(lines, fmt.Sprintf("%s: hostname %s", m.Conn.Name(), m.Entry.Hostname))
 		}
-		for _, f := range m.files() {
+		for _, f := range m.filesFor(k0sVersion) {
 			names, err := destinations(f)
 			if err != nil {
 				return nil, err
@@ -66,7 +69,7 @@ func CheckFiles(hosts []*Machine) []error {
 	return problems
 }
 
-func (m *Machine) prepare(ctx context.Context, s *Settings) error {
+func (m *Machine) prepare(ctx context.Context, s *Settings, k0sVersion string) error {
 	if m.needsHostname() {
 		// hostnamectl needs systemd. Without it, set the name in the file and in the kernel.
 		command := shell.Format("hostnamectl set-hostname %[1]s 2>/dev/null || "+
@@ -75,7 +78,7 @@ func (m *Machine) prepare(ctx context.Context, s *Settings) error {
 			return fmt.Errorf("setting the hostname: %w", err)
 		}
 	}
-	for _, f := range m.files() {
+	for _, f := range m.filesFor(k0sVersion) {
 		s.Report.Host(m.Name()).Update("copying files")
 		if err := m.PutFile(ctx, s, f); err != nil {
 			return err

@@ -34,7 +34,7 @@ func TestPrepare(t *testing.T) {
 		{Data: "hello\n", Name: "motd", DstDir: "/etc", Perm: "0600", User: "root", Group: "adm"},
 		{Source: dir + "/images", DstDir: "/var/lib/k0s/images", DirPerm: "0750"},
 		{Source: dir + "/images/a.tar", Dst: "/root/secret", Perm: "0400"},
-		{Source: "https://example.com/x", Dst: "/root/x", Perm: "0700"},
+		{Source: "https://example.com/%v", K0sVersion: "v1.36.3+k0s.2", Dst: "/root/x", Perm: "0700"},
 	}
 	w.File.Cluster.Hosts[1].Hostname = "prod-2" // its Node's name
 	w.File.Cluster.Hosts[2].Hostname = "other"
@@ -42,11 +42,11 @@ func TestPrepare(t *testing.T) {
 	w.Hosts["10.10.0.2"].State.Hostname, w.Hosts["10.10.2.2"].State.Hostname = "debian", "debian" // k0s needs different ones
 	hosts := w.Machines()
 	machine.FindNamesakes(hosts)
-	s := machine.Prepare(w.Settings, machine.FilterNew(hosts))
+	s := machine.Prepare(w.Settings, machine.FilterNew(hosts), "v1.35.6+k0s.0")
 
 	lines, err := s.Detail(t.Context())
 	want := "root@10.10.0.2:22: hostname CP-1\ncp-1: file /etc/motd\ncp-1: file /var/lib/k0s/images/a.tar\n" +
-		"cp-1: file /root/secret\ncp-1: file /root/x from https://example.com/x"
+		"cp-1: file /root/secret\ncp-1: file /root/x from https://example.com/v1.35.6%2Bk0s.0"
 	if got := strings.Join(lines, "\n"); err != nil || got != want {
 		t.Errorf("detail:\n%s, %v", got, err)
 	}

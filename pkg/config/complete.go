@@ -78,7 +78,8 @@ func (c *completion) ownBalancing() {
 	case config.VirtualAddress() == "":
 		c.fail(c.lines["k0s cplb"], network+"controlPlaneLoadBalancing",
 			"no virtual address: set keepalived.vrrpInstances[0].virtualIPs")
-	case isIP(config.ExternalAddress()) && !SameAddress(config.ExternalAddress(), config.VirtualAddress()):
+	case isIP(config.ExternalAddress()) &&
+		!slices.Contains(config.VirtualAddresses(), ipaddr.Canonical(config.ExternalAddress())):
 		c.warn(c.lines["k0s externalAddress"], "spec.k0s.config.spec.api.externalAddress", "this isn't the virtual "+
 			"address %s of k0s's own load balancing: correct it, unless something forwards its connections there",
 			config.VirtualAddress())
@@ -88,6 +89,9 @@ func (c *completion) ownBalancing() {
 	}
 	if c.lb.CPLB {
 		c.lb.Address = config.VirtualAddress()
+		if external := config.ExternalAddress(); external != "" {
+			c.lb.ForWorkers = append(config.VirtualAddresses(), external)
+		}
 	}
 }
 

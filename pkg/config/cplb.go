@@ -2,6 +2,7 @@ package config
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -30,14 +31,44 @@ func (o Object) vrrpInstances() []map[string]any {
 func (o Object) VirtualAddresses() []string {
 	var addresses []string
 	for _, instance := range o.vrrpInstances() {
-		for _, prefix := range texts(instance["virtualIPs"]) {
-			address, _, _ := strings.Cut(prefix, "/")
-			if _, err := ipaddr.Parse(address); err == nil {
-				addresses = append(addresses, ipaddr.Canonical(address))
-			}
+		addresses = append(addresses, addressesOf(instance)...)
+	}
+	return addresses
+}
+
+func addressesOf(instance map[string]any) []string {
+	var addresses []string
+	for _, prefix := range texts(instance["virtualIPs"]) {
+		address, _, _ := strings.Cut(prefix, "/")
+		if _, err := ipaddr.Parse(address); err == nil {
+			addresses = append(addresses, ipaddr.Canonical(address))
 		}
 	}
 	return addresses
+}
+
+// CheckVRRP returns an error if two controllers would have the same virtual address while one of them still runs with
+// another configuration. keepalived ignores a peer whose instance has another router ID, or other addresses.
+func (o Object) CheckVRRP(running Object) error {
+	for i, before := range running.vrrpInstances() {
+		for j, after := range o.vrrpInstances() {
+			kept := addressesOf(before)
+			if !slices.ContainsFunc(addressesOf(after), func(address string) bool { return slices.Contains(kept, address) }) {
+				continue
+			}
+			if id := routerID(before, i); id != routerID(after, j) || !slices.Equal(kept, addressesOf(after)) {
+				return fmt.Errorf("two controllers would have %s during the update: keep virtualRouterID: %s and the "+
+					"virtualIPs of its item in vrrpInstances. Give other addresses an item of their own", kept[0], id)
+			}
+		}
+	}
+	return nil
+}
+
+// routerID returns the ID of the instance with this index (k0s v1.36.3, KeepalivedSpec.validateVRRPInstances).
+func routerID(instance map[string]any, index int) string {
+	const first = 51
+	return fmt.Sprint(cmp.Or[any](instance["virtualRouterID"], first+index))
 }
 
 // VirtualAddress returns the first of the VirtualAddresses, which is the control plane's, or "".

@@ -31,3 +31,27 @@ func TestForPeers(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckVRRP(t *testing.T) {
+	const a, b = "{virtualIPs: [10.0.0.1/24]}", "{virtualIPs: [10.0.0.2/24]}"
+	parse := func(instances string) Object {
+		o, err := ParseObject([]byte("spec: {network: {controlPlaneLoadBalancing: {keepalived: {vrrpInstances: [" + instances + "]}}}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return o
+	}
+	for name, c := range map[string]struct {
+		before, after string
+		splits        bool
+	}{
+		"another instance":                {a, a + ", " + b, false},
+		"the second one keeps its ID":     {a + ", " + b, "{virtualIPs: [10.0.0.2/24], virtualRouterID: 52}", false},
+		"the second one gets the first's": {a + ", " + b, b, true},
+		"another address in the instance": {a, "{virtualIPs: [10.0.0.1/24, 10.0.0.2/24]}", true},
+	} {
+		if err := parse(c.after).CheckVRRP(parse(c.before)); (err != nil) != c.splits {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}

@@ -27,6 +27,9 @@ type LoadBalancer struct {
 	CPLB         bool // k0s's own control plane load balancing assigns the address to one of the controllers
 	None         bool // there's no load balancer; commands set Address to the controller that they use
 	Line         int  // line number in the file, or 0 if there's no document
+
+	// ForWorkers has the addresses that kubelets may use with CPLB. Without an externalAddress, they may use any.
+	ForWorkers []string `json:",omitempty"`
 }
 
 // fields declares the fields of the document.

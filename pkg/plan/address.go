@@ -60,10 +60,10 @@ func checkOwnBalancing(s *health.Snapshot) error {
 	return nil
 }
 
-// ownBalancers returns the voters that run k0s's own load balancing, if the cluster file has it.
+// ownBalancers returns the controllers that run k0s's own load balancing and stay, if the cluster file has it.
 func ownBalancers(s *health.Snapshot) []controller {
 	return filter(reachable(s), func(c controller) bool {
-		return len(s.Address.Virtual) > 0 && len(c.VirtualAddresses) > 0 && c.Balances && isVoter(c, s.Etcd.Members)
+		return len(s.Address.Virtual) > 0 && len(c.VirtualAddresses) > 0 && c.Balances && hasData(c) && !c.Leaving
 	})
 }
 
@@ -135,7 +135,7 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 		}
 	}
 	users := filter(s.Workers, func(w worker) bool { return usesAny(w, released) && !s.WorkerOutOfService(w) })
-	if _, tried := Find[RepointWorkers](g.done); len(users) > 0 && !tried { // without a load balancer, setUp doesn't move them
+	if _, tried := Find[RepointWorkers](g.done); len(users) > 0 && !tried { // without an externalAddress, setUp leaves them
 		stage.add(RepointWorkers{on(nil, users...)})
 		return stage, true
 	}

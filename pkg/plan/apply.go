@@ -33,15 +33,15 @@ func (g Apply) after(done Plan) Goal {
 // next repairs first. New controllers join before healthy ones leave, and hosts leave before the update, which would
 // only restart them for nothing. But new workers need the new version, and old workers keep their pods until then.
 func (g Apply) next(s *health.Snapshot) Stage {
+	if err := checkOwnBalancing(s); err != nil {
+		return refuse(err)
+	}
 	if stage, needed := g.repair(s); needed {
 		return stage
 	}
 	if down := balancersDown(s); len(down) > 0 && lacksBalancers(s) {
 		return refuse(append(down, errors.New("setting up a load balancer needs all others: bring them back, or remove "+
 			"them from the cluster file"))...)
-	}
-	if err := checkOwnBalancing(s); err != nil {
-		return refuse(err)
 	}
 	if problems := controllersAsWorkers(s); len(problems) > 0 {
 		return refuse(problems...)

@@ -176,6 +176,8 @@ func TestNewOwnAddress(t *testing.T) {
 
 	write(instance(address, ""))
 	s.says(s.apply(3), "virtualRouterID")
+	write(first + ", " + instance(s.host(guide[1]).Address().String(), ", virtualRouterID: 52"))
+	s.apply(3) // a machine already has that address
 	write(first + ", " + second)
 	s.loadOnVirtualAddress("the second address is added", func() { s.apply(0) })
 	write(second)

@@ -82,6 +82,9 @@ func TestEdits(t *testing.T) {
 	run("the syncer is turned on and off", func(s *site) {
 		writeDynamic(s, syncer)
 		s.apply(0)
+		writeDynamic(s, strings.Replace(syncer, "}", ", user: ops}", 1))
+		s.apply(0)
+		s.sh(loadBalancer, "grep ha-syncer /home/ops/.ssh/authorized_keys && ! grep ha-syncer /root/.ssh/authorized_keys")
 		writeDynamic(s)
 		s.says(s.apply(0), "Remove the syncer")
 		s.apply(0, "--dry-run", "--exit-code")

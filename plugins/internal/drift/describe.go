@@ -15,6 +15,9 @@ type Change struct {
 	Text  string `json:"text"` // such as "+ spec.api.extraArgs.event-ttl: 2h"
 }
 
+// NewWorkerConfig returns the change for a kubelet that gets other settings from the controllers.
+func NewWorkerConfig() Change { return Change{"k0s", "restart with the new configuration"} }
+
 // maxChanges limits the changes of one kind, because a host can report any number of settings.
 const maxChanges = 100
 

@@ -60,6 +60,9 @@ func (d *Drift) CompareNodes(nodes []kube.Node) {
 		if n == nil || !u.Entry.RunsKubelet() {
 			continue
 		}
+		if n.AwaitsRestart {
+			u.Changes = append(u.Changes, NewWorkerConfig())
+		}
 		if update := compareNode(u, *n); len(update.Changes) > 0 {
 			d.Nodes = append(d.Nodes, update)
 		}

@@ -47,7 +47,7 @@ func (e *Executor) checkOriginalIsGone(ctx context.Context) []error {
 		return cp.Observed(m).EtcdData && cp.Observed(m).Starts()
 	})
 	if !ours { // otherwise, the controllers in the file respond
-		addresses := []string{lb.Config.Address, e.found.restore.config.VirtualAddress()}
+		addresses := append([]string{lb.Config.Address}, e.found.restore.config.VirtualAddresses()...)
 		if config.SameAddress(e.Backup.Address(), lb.Config.Address) {
 			addresses = append(addresses, e.Backup.Settings.PeerAddress()) // the load balancer may have failed
 		}

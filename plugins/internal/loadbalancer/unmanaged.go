@@ -115,13 +115,19 @@ func (k floating) Verification(_ Servers, selection health.Selection) (string, C
 // cplb is k0s's own control plane load balancing. It's part of k0s.yaml, so package k0sconfig configures it.
 type cplb struct{ floating }
 
-func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) []error {
-	address, err := netip.ParseAddr(k.lb.Address)
-	if err != nil || k.cp.Existed() {
-		return k.unmanaged.CheckAddress(ctx, hosts)
+// CheckAddress also returns an error if another machine has a virtual address that's new in the cluster file.
+func (k cplb) CheckAddress(ctx context.Context, hosts []*machine.Machine) (problems []error) {
+	if k.cp.Existed() {
+		problems = k.unmanaged.CheckAddress(ctx, hosts)
 	}
 	first := k.cp.Controllers()[0]
-	return machine.Problems(first.At(checkUnused(ctx, first.Conn, address, k.lb.Ports.KubeAPI)))
+	for _, text := range k.cp.File.Cluster.K0s.Config.VirtualAddresses() {
+		assigns := func(c health.Controller) bool { return c.CA != "" && slices.Contains(c.VirtualAddresses, text) }
+		if address, err := netip.ParseAddr(text); err == nil && !slices.ContainsFunc(k.cp.State.Controllers, assigns) {
+			problems = append(problems, machine.Problems(first.At(checkUnused(ctx, first.Conn, address, k.lb.Ports.KubeAPI)))...)
+		}
+	}
+	return problems
 }
 
 func (cplb) CheckPorts(context.Context, []*machine.Machine, bool) []error { return nil }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -13,7 +14,11 @@ import (
 // bypasses reports whether a worker's kubelet connects to another address than that of the load balancer.
 func (m *Machine) bypasses(lb *config.LoadBalancer) bool {
 	address, _ := kube.ServerHost(m.kubelet.server)
-	return !m.New && !lb.Internal() && !config.SameAddress(address, lb.Address)
+	isIt := func(wanted string) bool { return config.SameAddress(address, wanted) }
+	if lb.Internal() {
+		return !m.New && len(lb.ForWorkers) > 0 && !slices.ContainsFunc(lb.ForWorkers, isIt)
+	}
+	return !m.New && !isIt(lb.Address)
 }
 
 // CheckResolves returns an error if the host can't resolve a new address of the control plane.

@@ -276,13 +276,7 @@ func (s *Installation) install(ctx context.Context) error {
 		}
 	}
 	err = s.lb.Each(ctx, func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
-		if err := c.access[h].revokeOthers(ctx, h); err != nil {
-			return err
-		}
-		if err := c.access[h].grant(ctx, h, c.key.PublicKey()); err != nil {
-			return err
-		}
-		return c.access[h].try(ctx, s.cp.Seed.Conn, c.key)
+		return c.access[h].handOver(ctx, h, s.cp.Seed.Conn, c.key)
 	})
 	if err != nil {
 		return err

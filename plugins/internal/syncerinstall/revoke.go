@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/lbhelper"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -43,14 +45,23 @@ const helperUsers = `for user in root $(sed -n 's/ ALL=(root) NOPASSWD: .*//p' `
 	! getent passwd "$user" >/dev/null || echo "$user"
 done`
 
+func usersOfHelper(ctx context.Context, h *loadbalancer.HAProxyMachine) ([]string, error) {
+	out, err := h.Conn.Output(ctx, shell.Script(helperUsers), nil)
+	return machine.Filter(strings.Fields(out), config.IsUserName), err
+}
+
 // removeKeys removes the syncer's key for the configured user, and for those that can run the helper. Someone with
 // another SSH user may have installed it. A leftover key would work again with the next cluster's helper.
-func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured ...string) error {
-	out, err := h.Conn.Output(ctx, shell.Script(helperUsers), nil)
+func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured string) error {
+	users, err := usersOfHelper(ctx, h)
 	if err != nil {
 		return err
 	}
-	for _, user := range append(machine.Filter(strings.Fields(out), config.IsUserName), configured...) {
+	return removeKeysOf(ctx, h, append(users, configured))
+}
+
+func removeKeysOf(ctx context.Context, h *loadbalancer.HAProxyMachine, users []string) error {
+	for _, user := range users {
 		a, err := readAccess(ctx, h, user)
 		if err == nil {
 			err = a.writeKeys(ctx, h, withoutKey(a.keys))
@@ -62,12 +73,19 @@ func removeKeys(ctx context.Context, h *loadbalancer.HAProxyMachine, configured 
 	return nil
 }
 
-// revokeOthers takes the access away from the syncer's previous user, if this user doesn't have the key yet.
-func (a *access) revokeOthers(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
-	if !bytes.Equal(withoutKey(a.keys), a.keys) {
-		return nil
+// handOver grants the access, and tries it from a controller. If it works, the syncer's previous user loses its access.
+func (a *access) handOver(ctx context.Context, h *loadbalancer.HAProxyMachine, from machine.Conn, key ssh.Signer) error {
+	users, err := usersOfHelper(ctx, h) // grant replaces the rule that names the previous user
+	if err != nil {
+		return err
 	}
-	err := removeKeys(ctx, h)
+	if err := a.grant(ctx, h, key.PublicKey()); err != nil {
+		return err
+	}
+	if err := a.try(ctx, from, key); err != nil {
+		return err
+	}
+	err = removeKeysOf(ctx, h, slices.DeleteFunc(users, func(user string) bool { return user == a.user }))
 	if err == nil && a.sudoers != nil && a.sudoersRule() == nil {
 		_, err = h.Conn.Output(ctx, shell.Remove(sudoersPath), nil)
 	}

@@ -79,6 +79,11 @@ func checkImmutable(u *drift.Update) error {
 		}
 		return fmt.Errorf("%s can't change from %s to %s on a running host: %s", c.Path, c.Before, c.After, fix)
 	}
+	if u.Controller != nil && u.Config.CPLB() {
+		if err := u.Config.CheckVRRP(u.Controller.Config); err != nil {
+			return err
+		}
+	}
 	if len(u.Service.Args) == 0 {
 		return checkFields(u.Fields)
 	}

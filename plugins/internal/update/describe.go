@@ -98,8 +98,9 @@ func (r *Updater) shown(hosts []plan.Host, marked []string) []*drift.Update {
 		u := *original
 		u.Changes = slices.Clone(u.Changes)
 		add := func(where, text string) { u.Changes = append(u.Changes, drift.Change{Where: where, Text: text}) }
-		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && slices.Contains(marked, n.Name) {
-			add("k0s", "restart with the new configuration")
+		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && slices.Contains(marked, n.Name) &&
+			!n.AwaitsRestart { // otherwise, it already has that change
+			u.Changes = append(u.Changes, drift.NewWorkerConfig())
 		}
 		if u.Upgrade != "" {
 			add("source", r.release.Source(u.Machine))

@@ -2,6 +2,7 @@ package update
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -19,7 +20,11 @@ func (r *Updater) MarkKubelets(a plan.MarkKubelets) step.Step {
 		if err != nil {
 			return err
 		}
-		return host.Each(ctx, a.Nodes, r.cp.Parallel, k.MarkForRestart)
+		// A kubelet can make its own Node refuse the mark. That must not keep the other hosts from being updated.
+		if err := host.Each(ctx, a.Nodes, r.cp.Parallel, k.MarkForRestart); err != nil && ctx.Err() == nil {
+			r.cp.Report.Warn(fmt.Sprintf("%v: if the command is interrupted, restart k0s there yourself", err))
+		}
+		return ctx.Err()
 	}}
 }
 

@@ -1,6 +1,6 @@
 version: "2"
 run:
-  build-tags: [e2e, haproxy, browser, alerts, krew, bench, endurance]
+  build-tags: [e2e, haproxy, browser, alerts, krew, bench, endurance, journey]
 linters:
   default: standard
   enable:
@@ -103,6 +103,11 @@ linters:
           files: ["**/plugins/**"]
           deny:
             - {pkg: github.com/kubectl-ha/kubectl-ha/syncer, desc: the syncer and the plugins only share pkg}
+        journey:
+          # It knows no more about the product than a user.
+          files: ["**/test/journey/**"]
+          list-mode: strict
+          allow: [$gostd, go.yaml.in/yaml, github.com/kubectl-ha/kubectl-ha/test/krew, github.com/kubectl-ha/kubectl-ha/test/lab]
         standard-library:
           files: ["**/pkg/shell/**", "**/pkg/step/**", "**/pkg/version/**"]
           list-mode: strict

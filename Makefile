@@ -123,6 +123,10 @@ torture: ## Run the slow end-to-end tests
 incidents: ## Break a control plane in many ways, and run the fix that ha status prints (INCIDENT='part of a name')
 	$(MAKE) e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run 'TestIncidents/$(INCIDENT)'"
 
+.PHONY: journey
+journey: ## Install a release with krew, and do the README's tasks on one cluster (a real k0s; SEED=N repeats an order)
+	$(GO) test -tags journey -count=1 -timeout 60m -v ./test/journey -seed $(or $(SEED),0) -only '$(ONLY)'
+
 .PHONY: endurance
 endurance: build ## Run random commands and faults until a rule breaks (DURATION=2h; SEED=N repeats a run)
 	$(GO) build -o $(BIN)/ ./test/lab/delay

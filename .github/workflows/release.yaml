@@ -9,8 +9,20 @@ permissions:
 jobs:
   test:
     uses: ./.github/workflows/test.yaml
+  journey:
+    runs-on: ubuntu-latest
+    timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: {go-version: stable, cache: false}
+      - run: make journey
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        if: failure()
+        with: {name: journey-logs, path: bin/journey-logs}
   release:
-    needs: test
+    needs: [test, journey]
     runs-on: ubuntu-latest
     permissions:
       contents: write # to create the release

@@ -111,22 +111,11 @@ func (s *site) in(t *testing.T) *site { return &site{Lab: s.Lab, t: t, dir: s.di
 
 // keepLogs saves the hosts' logs in bin/e2e-logs.
 func (s *site) keepLogs(ctx context.Context) {
-	// A failing controller logs 1 MB per minute.
-	const journal = "{ journalctl -q --no-pager || cat /var/log/k0s.*; } 2>&1 | tail -c 20000000"
-	for _, h := range s.Hosts() {
-		_ = h.Thaw(ctx) // fails unless it's frozen
-		out, err := h.Exec(ctx, journal, nil)
-		if err != nil && h.Start(ctx) == nil { // it was powered off
-			out, err = h.Exec(ctx, journal, nil)
-		}
-		if err != nil {
-			out += err.Error()
-		}
-		s.keepLog(h.Name(), out)
-	}
+	folder := filepath.Join(bin, "e2e-logs", s.t.Name())
+	s.t.Logf("the hosts' logs are in %s (%v)", folder, s.SaveLogs(ctx, folder))
 }
 
-// keepLog saves the log of a host or process if a test failed.
+// keepLog saves the log of a process if a test failed.
 func (s *site) keepLog(name, text string) {
 	path := filepath.Join(bin, "e2e-logs", s.t.Name(), name+".log")
 	err := os.MkdirAll(filepath.Dir(path), 0o755)

@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"text/template"
@@ -224,9 +223,6 @@ func (g Goreleaser) makeExtra(ctx context.Context, root string, r Release) error
 	var variables []string // of the Makefile
 	if r.URL != "" {
 		variables = append(variables, "RELEASE_URL="+r.URL)
-	}
-	if r.Partial {
-		variables = append(variables, "ARCHS="+runtime.GOARCH)
 	}
 	for _, hook := range g.Before.Hooks {
 		line, err := fill(root, hook, map[string]string{"Tag": r.Tag})

@@ -54,13 +54,3 @@ func publish(t *testing.T, proxy, version string) {
 	}
 	output(t, "git", args...)
 }
-
-// output runs a program and returns its output. If the program fails, the test ends.
-func output(t *testing.T, name string, args ...string) string {
-	t.Helper()
-	out, err := exec.Command(name, args...).Output()
-	if err != nil {
-		t.Fatalf("%s %s: %v", name, strings.Join(args, " "), err)
-	}
-	return string(out)
-}

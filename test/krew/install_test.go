@@ -6,10 +6,7 @@ import (
 	"bytes"
 	"debug/buildinfo"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path"
 	"path/filepath"
 	"regexp"
@@ -22,36 +19,17 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const (
-	krewModule  = "sigs.k8s.io/krew/cmd/krew@v0.4.4"
-	checkModule = "sigs.k8s.io/krew/cmd/validate-krew-manifest@v0.4.4"
-)
+const checkModule = "sigs.k8s.io/krew/cmd/validate-krew-manifest@v0.4.4"
 
 // TestInstall installs the plugins like a user, with the real krew and kubectl. It uses the archives in the folder
 // $KREW_ARCHIVES, such as those from `make release-snapshot`. If the variable isn't set, it builds the archives for this
 // platform.
 func TestInstall(t *testing.T) {
-	user := newUser(t)
-	user.run("kubectl", "krew", "update")
-	release := Release{Tag: "v0.0.1", Archives: os.Getenv("KREW_ARCHIVES")}
-	build := release.Archives == ""
-	if build {
-		release.Archives, release.Partial = t.TempDir(), true
-	}
-	server := httptest.NewServer(http.FileServer(http.Dir(release.Archives)))
-	t.Cleanup(server.Close)
-	fromServer := release
-	fromServer.URL = server.URL
-	if build {
-		g, err := ReadGoreleaser(root)
-		if err != nil {
-			t.Fatal(err)
-		}
-		platforms := []string{runtime.GOOS + "/" + runtime.GOARCH}
-		if err := g.MakeRelease(t.Context(), root, fromServer, platforms); err != nil {
-			t.Fatal(err)
-		}
-	}
+	user := NewUser(t)
+	user.install(root, checkModule)
+	fromServer := serve(t, os.Getenv("KREW_ARCHIVES"))
+	release := fromServer
+	release.URL = ""
 	const most = 20_000_000
 	archives, err := filepath.Glob(filepath.Join(release.Archives, "kubectl-ha_*"))
 	if err != nil || len(archives) == 0 {
@@ -62,24 +40,21 @@ func TestInstall(t *testing.T) {
 			t.Errorf("%s: %v, %d bytes: keep it below %d", file, err, info.Size(), most)
 		}
 	}
-	index := repository(t)
-	if err := fromServer.UpdateIndex(filepath.Join(root, "krew"), index); err != nil {
-		t.Fatal(err)
-	}
+	index := indexOf(t, fromServer)
 
 	t.Run("krew's own validation", func(t *testing.T) {
-		user := user.in(t)
+		user := user.In(t)
 		for _, plugin := range plugins {
-			user.run("validate-krew-manifest", "-skip-install", "-manifest", filepath.Join(index, "plugins", plugin+".yaml"))
+			user.Run("validate-krew-manifest", "-skip-install", "-manifest", filepath.Join(index, "plugins", plugin+".yaml"))
 		}
 	})
 	t.Run("manifest and archive", func(t *testing.T) {
-		user := user.in(t)
+		user := user.In(t)
 		for _, plugin := range plugins {
 			file := manifestFile(t, release, plugin)
-			user.run("kubectl", "krew", "install", "--manifest", file, "--archive", filepath.Join(release.Archives, archive))
+			user.Run("kubectl", "krew", "install", "--manifest", file, "--archive", filepath.Join(release.Archives, archive))
 			user.wantsWorking(plugin, "detached/"+plugin)
-			user.run("kubectl", "krew", "uninstall", plugin)
+			user.Run("kubectl", "krew", "uninstall", plugin)
 			user.wantsGone(plugin)
 		}
 	})
@@ -101,7 +76,7 @@ func TestInstall(t *testing.T) {
 				}
 				t.Run(fmt.Sprintf("%s for %s/%s", plugin, on.OS, on.Arch), func(t *testing.T) {
 					user := user.on(t, on.OS, on.Arch)
-					user.run("kubectl", "krew", "install", "--manifest", file, "--archive", archive)
+					user.Run("kubectl", "krew", "install", "--manifest", file, "--archive", archive)
 					var files []string
 					for _, file := range p.Files {
 						files = append(files, file.From)
@@ -112,14 +87,13 @@ func TestInstall(t *testing.T) {
 		}
 	})
 	t.Run("this repository as an index", func(t *testing.T) {
-		user := user.in(t)
-		commit(t, index)
-		user.run("kubectl", "krew", "index", "add", "ha", index)
+		user := user.In(t)
+		user.Run("kubectl", "krew", "index", "add", "ha", index)
 		for _, plugin := range plugins {
-			if out := user.run("kubectl", "krew", "search", plugin); !strings.Contains(out, "ha/"+plugin) {
+			if out := user.Run("kubectl", "krew", "search", plugin); !strings.Contains(out, "ha/"+plugin) {
 				t.Errorf("krew search %s doesn't find the plugin in the index: %s", plugin, out)
 			}
-			user.run("kubectl", "krew", "install", "ha/"+plugin)
+			user.Run("kubectl", "krew", "install", "ha/"+plugin)
 			user.wantsWorking(plugin, "ha/"+plugin)
 		}
 	})
@@ -140,10 +114,10 @@ func TestInstall(t *testing.T) {
 		}
 	})
 	t.Run("completion", func(t *testing.T) { // the plugins are already installed
-		user := user.in(t)
+		user := user.In(t)
 		for _, plugin := range plugins {
-			user.run("cp", filepath.Join(user.krew, "store", plugin, release.Tag, completion(plugin)), filepath.Join(user.krew, "bin"))
-			if out := user.run("kubectl", "__complete", plugin, "--vers"); !strings.Contains(out, "--version\tprint the version") {
+			user.Run("cp", filepath.Join(user.krew, "store", plugin, release.Tag, completion(plugin)), filepath.Join(user.krew, "bin"))
+			if out := user.Run("kubectl", "__complete", plugin, "--vers"); !strings.Contains(out, "--version\tprint the version") {
 				t.Errorf("kubectl completes %s --vers to %q", plugin, out)
 			}
 		}
@@ -152,39 +126,30 @@ func TestInstall(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, command := range []string{"ha-eject", "ha eject"} {
-			out := user.run("kubectl", append(strings.Fields("__complete "+command), "-f", file, "c")...)
+			out := user.Run("kubectl", append(strings.Fields("__complete "+command), "-f", file, "c")...)
 			if !strings.Contains(out, "\ncp1\t10.10.0.2\n:4\n") {
 				t.Errorf("kubectl %s completes a controller to %q", command, out)
 			}
 		}
-		if out := user.run("kubectl", "plugin", "list"); strings.Contains(out, "_complete") {
+		if out := user.Run("kubectl", "plugin", "list"); strings.Contains(out, "_complete") {
 			t.Errorf("kubectl lists the completion scripts as plugins: %s", out)
 		}
 	})
 	t.Run("upgrade", func(t *testing.T) {
-		user := user.in(t)
+		user := user.In(t)
 		fromServer.Tag = "v0.0.2"
 		if err := fromServer.UpdateIndex(filepath.Join(root, "krew"), index); err != nil {
 			t.Fatal(err)
 		}
 		commit(t, index)
-		user.run("kubectl", "krew", "upgrade", "ha")
+		user.Run("kubectl", "krew", "upgrade", "ha")
 		if !isFile(filepath.Join(user.krew, "store", "ha", "v0.0.2", "kubectl-ha")) {
 			t.Error("krew hasn't installed v0.0.2")
 		}
-		if out := user.run("kubectl", "ha", "init", "--help"); !strings.Contains(out, "kubectl ha init -f") {
+		if out := user.Run("kubectl", "ha", "init", "--help"); !strings.Contains(out, "kubectl ha init -f") {
 			t.Errorf("kubectl ha init --help prints %q", out)
 		}
 	})
-}
-
-// repository returns a folder with the files of the last commit, as they are before the first release.
-func repository(t *testing.T) string {
-	t.Helper()
-	folder, packed := t.TempDir(), filepath.Join(t.TempDir(), "HEAD.tar")
-	output(t, "git", "-C", root, "archive", "-o", packed, "HEAD", ".", ":(exclude,glob)plugins/*.yaml")
-	output(t, "tar", "-xf", packed, "-C", folder)
-	return folder
 }
 
 const clusterFile = `apiVersion: k0sctl.k0sproject.io/v1beta1
@@ -214,96 +179,20 @@ func manifestFile(t *testing.T, release Release, plugin string) string {
 	return file
 }
 
-// user is someone who only has kubectl and krew.
-type user struct {
-	t    *testing.T
-	krew string // krew's folder
-	env  []string
-}
-
-func newUser(t *testing.T) *user {
-	t.Helper()
-	u := &user{t: t, krew: t.TempDir()}
-	bin, empty := t.TempDir(), filepath.Join(t.TempDir(), "index")
-	build := func(dir string, args ...string) {
-		t.Helper()
-		command := exec.Command("go", args...)
-		command.Dir = dir
-		command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOBIN="+bin)
-		if out, err := command.CombinedOutput(); err != nil {
-			t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
-		}
-	}
-	build(root, "install", "-trimpath", krewModule)
-	build(root, "install", "-trimpath", checkModule)
-	build("kubectl", "install", "-trimpath", ".")
-	if err := os.Rename(filepath.Join(bin, "krew"), filepath.Join(bin, "kubectl-krew")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(filepath.Join(empty, "plugins"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(empty, "plugins", ".keep"), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	commit(t, empty)
-	u.env = []string{
-		"HOME=" + t.TempDir(),
-		"KREW_ROOT=" + u.krew,
-		"KREW_DEFAULT_INDEX_URI=" + empty, // krew's default index is on the internet
-		"KREW_NO_UPGRADE_CHECK=1",
-		"PATH=" + strings.Join([]string{filepath.Join(u.krew, "bin"), bin, "/usr/bin", "/bin"}, ":"),
-	}
-	return u
-}
-
-// in returns the same user for a subtest.
-func (u *user) in(t *testing.T) *user { return &user{t: t, krew: u.krew, env: u.env} }
-
 // on returns the same user on another platform. KREW_OS and KREW_ARCH tell krew which one.
-func (u *user) on(t *testing.T, goos, goarch string) *user {
+func (u *User) on(t *testing.T, goos, goarch string) *User {
 	krew := t.TempDir()
 	other := []string{"KREW_ROOT=" + krew, "KREW_OS=" + goos, "KREW_ARCH=" + goarch}
-	return &user{t: t, krew: krew, env: slices.Insert(slices.Clone(u.env), len(u.env)-1, other...)}
-}
-
-// run runs a program and returns its output. If the program fails, the test ends.
-func (u *user) run(name string, args ...string) string {
-	u.t.Helper()
-	out, err := u.command(name, args...).CombinedOutput()
-	if err != nil {
-		u.t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
-	}
-	return string(out)
-}
-
-// command prepares a program from the user's PATH.
-func (u *user) command(name string, args ...string) *exec.Cmd {
-	u.t.Helper()
-	list := u.env[len(u.env)-1]
-	for _, folder := range filepath.SplitList(strings.TrimPrefix(list, "PATH=")) {
-		if path := filepath.Join(folder, name); isFile(path) {
-			command := exec.Command(path, args...)
-			command.Env = u.env
-			return command
-		}
-	}
-	u.t.Fatalf("%s isn't in the user's %s", name, list)
-	return nil
-}
-
-func isFile(path string) bool {
-	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular()
+	return &User{t: t, krew: krew, env: slices.Insert(slices.Clone(u.env), len(u.env)-1, other...)}
 }
 
 // wantsWorking checks that an installed plugin is listed and runs, and that its licence and completion script were installed.
-func (u *user) wantsWorking(plugin, listed string) {
+func (u *User) wantsWorking(plugin, listed string) {
 	u.t.Helper()
-	if out := u.run("kubectl", "krew", "list"); !slices.Contains(strings.Fields(out), listed) {
+	if out := u.Run("kubectl", "krew", "list"); !slices.Contains(strings.Fields(out), listed) {
 		u.t.Errorf("krew list doesn't contain %s: %s", listed, out)
 	}
-	out := u.run("kubectl", plugin, "--version")
+	out := u.Run("kubectl", plugin, "--version")
 	lines := []string{"Client Version: ", "Platform: " + runtime.GOOS + "/" + runtime.GOARCH}
 	if _, err := os.Stat(filepath.Join(root, ".git")); err == nil {
 		lines = append(lines, "Git Commit: ", "Commit Date: ")
@@ -313,10 +202,10 @@ func (u *user) wantsWorking(plugin, listed string) {
 			u.t.Errorf("kubectl %s --version prints %q, without %s", plugin, out, line)
 		}
 	}
-	if out := u.run("kubectl", plugin, "--help"); !strings.Contains(out, "kubectl "+plugin) {
+	if out := u.Run("kubectl", plugin, "--help"); !strings.Contains(out, "kubectl "+plugin) {
 		u.t.Errorf("kubectl %s --help prints %q", plugin, out)
 	}
-	if out := u.run("kubectl", "plugin", "list"); !strings.Contains(out, executable(plugin)) || strings.Contains(out, "warning") {
+	if out := u.Run("kubectl", "plugin", "list"); !strings.Contains(out, executable(plugin)) || strings.Contains(out, "warning") {
 		u.t.Errorf("kubectl plugin list prints %q", out)
 	}
 	installed := filepath.Join(u.krew, "store", plugin, "v0.0.1")
@@ -328,7 +217,7 @@ func (u *user) wantsWorking(plugin, listed string) {
 }
 
 // wantsInstalled checks that exactly these files of a plugin were installed, and that krew linked an executable for the platform.
-func (u *user) wantsInstalled(plugin, goos, goarch string, files []string) {
+func (u *User) wantsInstalled(plugin, goos, goarch string, files []string) {
 	u.t.Helper()
 	entries, err := os.ReadDir(filepath.Join(u.krew, "store", plugin, "v0.0.1"))
 	if err != nil {
@@ -357,24 +246,9 @@ func (u *user) wantsInstalled(plugin, goos, goarch string, files []string) {
 	}
 }
 
-func (u *user) wantsGone(plugin string) {
+func (u *User) wantsGone(plugin string) {
 	u.t.Helper()
 	if path := filepath.Join(u.krew, "bin", executable(plugin)); isFile(path) {
 		u.t.Errorf("%s still exists", path)
-	}
-}
-
-// commit creates a git repository in a folder, with all of its files.
-func commit(t *testing.T, folder string) {
-	t.Helper()
-	for _, args := range [][]string{
-		{"init", "-q"}, {"add", "."},
-		{"-c", "user.name=test", "-c", "user.email=test@example.org", "commit", "-q", "-m", "Add plugins"},
-	} {
-		command := exec.Command("git", args...)
-		command.Dir = folder
-		if out, err := command.CombinedOutput(); err != nil {
-			t.Fatalf("git %s: %v\n%s", args[0], err, out)
-		}
 	}
 }

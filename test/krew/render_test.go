@@ -10,8 +10,6 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const root = "../.." // the repository
-
 // manifest is the part of a krew manifest that the tests use.
 type manifest struct {
 	Metadata struct{ Name string }

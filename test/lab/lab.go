@@ -119,6 +119,22 @@ func build(ctx context.Context, dir string, config Config, tags map[Flavour]stri
 // RestoreFiles unpacks the archive $LAB_HOST_FILES on all hosts again. `k0s reset` deletes most of its files.
 func (l *Lab) RestoreFiles(ctx context.Context) error { return l.each(ctx, (*Host).putFiles) }
 
+// SaveLogs writes the end of each host's log to a folder. It thaws and starts hosts if that's necessary.
+func (l *Lab) SaveLogs(ctx context.Context, folder string) error {
+	// A failing controller logs 1 MB per minute.
+	const journal = "{ journalctl -q --no-pager || cat /var/log/k0s.*; } 2>&1 | tail -c 20000000"
+	errs := []error{os.MkdirAll(folder, 0o755)}
+	for _, h := range l.Hosts() {
+		_ = h.Thaw(ctx) // fails unless it's frozen
+		out, err := h.Exec(ctx, journal, nil)
+		if err != nil && h.Start(ctx) == nil { // it was powered off
+			out, err = h.Exec(ctx, journal, nil)
+		}
+		errs = append(errs, err, os.WriteFile(filepath.Join(folder, h.Name()+".log"), []byte(out), 0o644))
+	}
+	return errors.Join(errs...)
+}
+
 // Open returns an existing lab. An empty stateDir means DefaultStateDir.
 func Open(stateDir, name string) (*Lab, error) {
 	if err := validName(name); err != nil {

@@ -1,0 +1,78 @@
+package journey
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// appURL leads to the application through the API server and konnectivity.
+const appURL = "/api/v1/namespaces/default/services/app:8080/proxy/"
+
+// check checks what has to be true after every task.
+func (j *journey) check() {
+	j.awaitSettledNodes()
+	j.run("kubectl ha status -f cluster.yaml --wait=3m")
+	if nodes := strings.Fields(j.run("kubectl get nodes -o 'jsonpath={..metadata.name}'")); !slices.Equal(nodes,
+		slices.Sorted(slices.Values(append(j.members(), worker)))) {
+		j.t.Errorf("the cluster has the Nodes %q, but the controllers are %q", nodes, j.controllers)
+	}
+	awaitRepair := j.disableServer(j.pick(balancers()))
+	j.checkApplication()
+	awaitRepair()
+}
+
+// awaitSettledNodes waits until a flaw of new Nodes is over. k0s v1.36.3 can create their Lease without a time. The controller
+// manager then marks the Node as not ready for a few seconds, 50 s after it has joined.
+func (j *journey) awaitSettledNodes() {
+	j.eventually("the Nodes are past their first minute", func() error {
+		times, err := j.try("kubectl get nodes -o 'jsonpath={..metadata.creationTimestamp}'")
+		for text := range strings.FieldsSeq(times) {
+			if created, _ := time.Parse(time.RFC3339, text); time.Since(created) < time.Minute {
+				return errors.New("one was created at " + text)
+			}
+		}
+		return err
+	})
+}
+
+// checkApplication checks that the application has all earlier notes, and adds one.
+func (j *journey) checkApplication() {
+	note := j.t.Name() + "\n"
+	j.eventually("the application responds", func() error {
+		got, err := j.try("kubectl get --raw " + appURL + " --request-timeout=10s")
+		switch {
+		case got == j.notes+note:
+			return nil
+		case got == j.notes: // the next attempt shows whether this has worked
+			_, err = j.try(fmt.Sprintf("printf %%s '%s' | kubectl create --raw %s -f - --request-timeout=10s", note, appURL))
+			return errors.Join(err, errors.New("it lacks the new note"))
+		case err == nil:
+			j.t.Fatalf("the volume has %q, want %q", got, j.notes)
+		}
+		return err
+	})
+	j.notes += note
+}
+
+// disableServer takes a controller out of HAProxy by hand. The function that it returns waits until the syncer has undone that.
+func (j *journey) disableServer(balancer string) (awaitRepair func()) {
+	const (
+		send    = " | socat - UNIX:/var/lib/haproxy/kubectl-ha.sock"
+		backend = "kubeAPI_backend"
+		// See "show servers state" in HAProxy's management guide: the name, the operational and the administrative state.
+		listServers = "echo show servers state " + backend + send + " | awk '$6 == 2 && $7 == 0 { print $4 }'"
+	)
+	server := j.pick(strings.Fields(j.on(balancer, listServers)))
+	j.on(balancer, "echo set server "+backend+"/"+server+" state maint"+send+" | { ! grep .; }")
+	return func() {
+		j.eventually("the syncer has repaired HAProxy on "+balancer, func() error {
+			if up := strings.Fields(j.on(balancer, listServers)); !slices.Contains(up, server) {
+				return fmt.Errorf("%s isn't among %q", server, up)
+			}
+			return nil
+		})
+	}
+}

@@ -1,0 +1,157 @@
+package journey
+
+import (
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// task is a row of the README's everyday tasks. run gets the row's command, replaces its examples, and adds the flags that
+// answer its questions.
+type task struct {
+	name string // see readme.commands
+	run  func(j *journey, command string)
+}
+
+const last = "reset"
+
+// inOrder returns all tasks in the order that a seed chooses.
+func inOrder(seed uint64) []task {
+	groups := [][]task{ // whose tasks follow each other
+		{{"apply", (*journey).changeSetting}},
+		{{"validate", says("valid")}},
+		{{"status", says("same as in the cluster file")}},
+		{{"kubeconfig", (*journey).getKubeconfig}},
+		{{"join", (*journey).join}, {"eject", (*journey).eject}},
+		{{"eject --replace-with", (*journey).replaceDead}},
+		{{"reboot", changes("cat /proc/sys/kernel/random/boot_id", (*journey).allHosts)}},
+		{{"maintenance start", (*journey).startMaintenance}, {"maintenance end", (*journey).endMaintenance}},
+		{{"restart", changes("sha256sum /var/lib/k0s/pki/server.crt", (*journey).members)}},
+		{{"backup", (*journey).backUp}},
+		{{"recover --from-backup", (*journey).restore}},
+		{{"recover", (*journey).recoverQuorum}},
+		{{"etcd-members", says("3 of 3 members healthy")}},
+		{{"init", says("Nothing changed")}},
+	}
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(groups), func(a, b int) { groups[a], groups[b] = groups[b], groups[a] })
+	tasks := slices.Concat(groups...)
+	index := func(name string) int { return slices.IndexFunc(tasks, func(t task) bool { return t.name == name }) }
+	if backup, restore := index("backup"), index("recover --from-backup"); restore < backup {
+		tasks[backup], tasks[restore] = tasks[restore], tasks[backup]
+	}
+	return append(tasks, task{last, (*journey).reset})
+}
+
+// says returns a task that only has to print a text.
+func says(text string) func(*journey, string) {
+	return func(j *journey, command string) {
+		if !strings.Contains(j.run(command), text) {
+			j.t.Errorf("the output lacks %q", text)
+		}
+	}
+}
+
+// changes returns a task after which a script has another output on each of some hosts.
+func changes(script string, hosts func(*journey) []string) func(*journey, string) {
+	return func(j *journey, command string) {
+		before := map[string]string{}
+		for _, name := range hosts(j) {
+			before[name] = j.on(name, script)
+		}
+		j.run(command + " --yes")
+		for name, output := range before {
+			if j.on(name, script) == output {
+				j.t.Errorf("%s: the output of %q hasn't changed", name, script)
+			}
+		}
+	}
+}
+
+func (j *journey) changeSetting(command string) {
+	j.run(`sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {event-ttl: 2h}/' cluster.yaml`)
+	j.run(command + " --yes")
+	for _, name := range j.controllers {
+		j.on(name, "pgrep -a kube-apiserver | grep -q -e --event-ttl=2h")
+	}
+}
+
+func (j *journey) getKubeconfig(command string) {
+	j.must(os.Remove(filepath.Join(j.user.Home, "kubeconfig")))
+	j.run(command)
+}
+
+func (j *journey) join(command string) {
+	j.run(j.withHosts(command, "") + " --yes")
+	j.controllers, j.spare = append(j.controllers, j.spare), ""
+}
+
+func (j *journey) eject(command string) {
+	name := j.pick(j.controllers)
+	j.run(j.withHosts(command, name) + " --yes")
+	j.retire(name)
+}
+
+func (j *journey) replaceDead(command string) {
+	name := j.pick(j.controllers)
+	j.must(j.host(name).Kill(j.t.Context()))
+	j.run(j.withHosts(command, name) + " --yes")
+	j.controllers = append(j.controllers, j.spare)
+	j.retire(name)
+}
+
+// retire replaces a former controller with a new machine, which becomes the spare one.
+func (j *journey) retire(name string) {
+	j.controllers, j.spare = slices.DeleteFunc(j.controllers, func(other string) bool { return other == name }), name
+	j.must(j.host(name).Reset(j.t.Context()))
+}
+
+func (j *journey) startMaintenance(command string) {
+	j.inMaintenance = j.pick(j.controllers)
+	j.run(j.withHosts(command, j.inMaintenance) + " --yes")
+	j.on(j.inMaintenance, "! pgrep kube-apiserver")
+}
+
+func (j *journey) endMaintenance(command string) {
+	j.run(j.withHosts(command, j.inMaintenance) + " --yes")
+	j.on(j.inMaintenance, "pgrep kube-apiserver")
+	j.inMaintenance = ""
+}
+
+func (j *journey) backUp(command string) {
+	j.run("kubectl create configmap before-the-backup")
+	j.run(command)
+	j.run("mv k0s-backup-*.tar.gz saved.tar.gz && kubectl delete configmap before-the-backup")
+}
+
+func (j *journey) restore(command string) {
+	j.run(strings.Replace(command, "FILE", "saved.tar.gz", 1) + " --replace-cluster " + clusterName)
+	j.run("kubectl get configmap before-the-backup")
+}
+
+// recoverQuorum loses all controllers but one, and adds new machines with their addresses.
+func (j *journey) recoverQuorum(command string) {
+	survivor := j.pick(j.controllers)
+	lost := slices.DeleteFunc(slices.Clone(j.controllers), func(name string) bool { return name == survivor })
+	for _, name := range lost {
+		j.must(j.host(name).Kill(j.t.Context()))
+	}
+	j.run(command + " --yes --powered-off " + strings.Join(lost, ","))
+	join := "kubectl ha join -f cluster.yaml --yes"
+	for _, name := range lost {
+		j.must(j.host(name).Reset(j.t.Context()))
+		join += " root@" + j.host(name).Address().String()
+	}
+	j.run(join)
+}
+
+func (j *journey) reset(command string) {
+	j.run(command + " --delete-cluster " + clusterName)
+	for _, name := range j.allHosts() {
+		j.on(name, "! pgrep -a 'k0s|kube|etcd|containerd|ha-syncer|haproxy|keepalived' && test ! -e /var/lib/k0s/pki")
+	}
+	if got := j.on(worker, "cat "+volume+"/notes"); got != strings.TrimSpace(j.notes) {
+		j.t.Errorf("the volume has %q, want %q", got, j.notes)
+	}
+}

@@ -66,7 +66,7 @@ func (j *journey) startHosts(k0s string) {
 			t.Errorf("removing the lab: %v", err)
 		}
 	})
-	j.run(fmt.Sprintf("mkdir .ssh && cp '%s' .ssh/id_ed25519 && cp '%s' .ssh/known_hosts", j.lab.KeyPath(), j.lab.KnownHosts()))
+	j.user.Setenv("SSH_KNOWN_HOSTS", j.lab.KnownHosts()) // like ssh, the plugin doesn't look for that file in $HOME
 }
 
 // writeClusterFile saves the quick start's file. It adds a worker with the application's image, a second load balancer, the
@@ -74,10 +74,13 @@ func (j *journey) startHosts(k0s string) {
 func (j *journey) writeClusterFile(quickStart, k0s string) {
 	type object = map[string]any
 	var cluster, balancer object
-	first, second, _ := strings.Cut(j.inLab(quickStart), "\n---\n")
+	withKey := strings.ReplaceAll(j.inLab(quickStart), "user: root", "user: root, keyPath: "+j.lab.KeyPath())
+	first, second, _ := strings.Cut(withKey, "\n---\n")
 	j.must(yaml.Unmarshal([]byte(first), &cluster))
 	j.must(yaml.Unmarshal([]byte(second), &balancer))
-	ssh := func(name string) object { return object{"address": j.host(name).Address().String(), "user": "root"} }
+	ssh := func(name string) object {
+		return object{"address": j.host(name).Address().String(), "user": "root", "keyPath": j.lab.KeyPath()}
+	}
 
 	spec := cluster["spec"].(object)
 	for _, h := range spec["hosts"].([]any) {

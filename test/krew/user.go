@@ -105,6 +105,9 @@ func (u *User) install(dir, program string) {
 	}
 }
 
+// Setenv sets an environment variable for the user's commands.
+func (u *User) Setenv(name, value string) { u.env = append([]string{name + "=" + value}, u.env...) }
+
 // In returns the same user for a subtest.
 func (u *User) In(t *testing.T) *User {
 	same := *u

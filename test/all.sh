@@ -23,10 +23,10 @@ run() { # PRIORITY TARGET...
     return $failed
 }
 
-# The end-to-end tests need the lab's images and k0s. The first time, these take minutes to build, so start right away.
-for part in image k0s; do
-    go run ./test/lab/labctl "$part" >"$logs/lab-$part.log" 2>&1 &
-done
+# The end-to-end tests need the lab's images. The first time, these take minutes to build, so start right away.
+go run ./test/lab/labctl image >"$logs/lab-image.log" 2>&1 &
+# Later builds reuse these packages, also the stand-in's. Builds that run at the same time would each compile them.
+run 0 build || exit 1
 # TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
 run 10 image unit simulator haproxy standin alerts &
 others=$!

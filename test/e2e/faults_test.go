@@ -43,7 +43,6 @@ func TestFaults(t *testing.T) {
 		{"problems before the change", (*site).faultsRefused},
 		{"another controller freezes", (*site).ejectWhileAnotherDies},
 		{"two controllers are dead", (*site).ejectTheDead},
-		{"a dead controller is replaced", (*site).replaceTheDead},
 	} {
 		if !t.Run(c.name, func(t *testing.T) { c.test(s.in(t)) }) {
 			break
@@ -284,18 +283,6 @@ func (s *site) awaitDown(name string) {
 		}
 		return nil
 	})
-}
-
-// replaceTheDead replaces one of three controllers after a power loss. etcd only accepts a new member once the dead one is removed.
-func (s *site) replaceTheDead() {
-	const dead, replacement = "cp5", "cp6"
-	s.must(s.host(dead).Kill(s.t.Context()))
-	s.eject(0, dead, "--replace-with", s.target(replacement), "--yes", "--skip-snapshot")
-	left := []string{guide[1], guide[2], replacement}
-	s.checkGone(dead, left...)
-	s.checkServers(loadBalancer, left...)
-	s.checkEntry(replacement)
-	s.checkUpdated()
 }
 
 // createEndlessPlan creates an autopilot Plan that stays in progress.

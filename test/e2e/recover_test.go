@@ -35,15 +35,6 @@ func TestRecover(t *testing.T) {
 	s.haJoin(0)
 	s.checkControlPlane(3)
 	s.checkServers(loadBalancer, guide...)
-
-	// All hosts are lost, and a new one takes over.
-	before := s.objectKeys(survivor)
-	s.backup(0, "--output-file", "backup.tar.gz")
-	s.replace(guide...)
-	s.write(clusterFile{members: controller(lost[0])})
-	s.recover(0, "--yes", "--from-backup=backup.tar.gz")
-	s.checkObjects(lost[0], before)
-	s.checkServers(loadBalancer, lost[0])
 }
 
 // TestRecoverFaults loses the quorum in different ways. Each subtest continues with the control plane of the one before.

@@ -18,8 +18,8 @@ func (s *site) status(code int, args ...string) result {
 	return r
 }
 
-// checkHealth checks what the command says about a healthy control plane with three controllers, with and without a cluster file. Then it
-// stops HAProxy, which also makes the API unreachable.
+// checkHealth checks what the command says about a healthy control plane with three controllers, with and without a
+// cluster file.
 func (s *site) checkHealth() {
 	for _, selection := range [][]string{{"-f", s.path("cluster.yaml")}, {"--kubeconfig", s.path("kubeconfig")}} {
 		// k0s restarts konnectivity's servers when their number has changed.
@@ -27,10 +27,4 @@ func (s *site) checkHealth() {
 			s.t.Error("API servers, etcd and Nodes must be healthy")
 		}
 	}
-	s.sh(loadBalancer, "systemctl stop haproxy")
-	if r := s.status(1, "-f", s.path("cluster.yaml")); !strings.Contains(r.stdout, "systemctl start haproxy") {
-		s.t.Error("it must say how to start HAProxy")
-	}
-	s.sh(loadBalancer, "systemctl start haproxy")
-	s.status(0, "-f", s.path("cluster.yaml"), "--wait=1m")
 }

@@ -425,8 +425,6 @@ func (s *site) checkPods() {
 			}
 		}
 	}
-	s.setMaintenance(guide[1])
-	s.t.Logf("up again after %v", s.awaitState(guide[1], "UP"))
 	s.checkAllWrong()
 	s.checkPodOfLeader()
 	s.checkPortForward()

@@ -64,10 +64,10 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 	$(GO) run ./manifests/image -o $(BIN)/ha-syncer.tar -name $(IMAGE) \
 		$(foreach arch,$(ARCHS),linux/$(arch)=$(BIN)/image/ha-syncer-$(arch))
 
-# The end-to-end tests in `make test`: create a control plane, add and remove controllers under load, and run the syncer.
-CORE := ^(TestBareHosts|TestUpdate|TestJoin|TestEjectUnderLoad|TestSyncer|TestFailover|TestExternalLoadBalancer|TestRecover)
+# The end-to-end tests in `make test`: one run of each main task. TestRecover and TestSyncer also join hosts.
+CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestSyncer|TestFailover|TestRecover)
 # The parts of these tests that `make test` skips.
-NOT_CORE := TestJoin/(no_connection|recorded_cluster_file)|TestEjectUnderLoad/(replace_a_follower|down_to_one)|TestExternalLoadBalancer/update
+NOT_CORE := TestUpdate/rollback|TestEjectUnderLoad/(replace_a_follower|the_leader|down_to_one)
 # Slow end-to-end tests, which interrupt commands and break hosts in many ways.
 TORTURE := TestInterrupted|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestMove|TestRestore
 

@@ -172,18 +172,25 @@ func TestEjectUnderLoad(t *testing.T) {
 
 	s.restorePodNetwork(follower)
 	t.Run("replace a follower", func(t *testing.T) { s.in(t).replaceFollower(follower) })
+	if !t.Run("the leader", func(t *testing.T) { left = s.in(t).ejectLeader(file) }) {
+		return
+	}
 
+	t.Run("controller with a new hostname and address", func(t *testing.T) { s.in(t).refuseMoved(left[1]) })
+	t.Run("down to one", func(t *testing.T) { s.in(t).ejectDownToOne(left[0], left[1]) })
+}
+
+// ejectLeader adds the file's missing controller again, and removes etcd's leader. It returns the remaining controllers.
+func (s *site) ejectLeader(file clusterFile) []string {
 	s.write(file)
 	s.mustInit()
 	s.checkControlPlane(3)
 	leader := s.etcdList(0).leader()
 	s.ejectUnderLoad(s.host(leader).Address().String(), "--skip-snapshot")
-	left = without(guide, leader)
+	left := without(guide, leader)
 	s.checkEjected(leader, left...)
 	s.checkClean(leader)
-
-	t.Run("controller with a new hostname and address", func(t *testing.T) { s.in(t).refuseMoved(left[1]) })
-	t.Run("down to one", func(t *testing.T) { s.in(t).ejectDownToOne(left[0], left[1]) })
+	return left
 }
 
 // ejectDownToOne removes the second-to-last controller, and replaces the last one.

@@ -71,33 +71,37 @@ func TestUpdate(t *testing.T) {
 	s.says(s.status(1, "-f", "cluster.yaml"), "event-ttl", "kubectl ha apply -f cluster.yaml")
 	s.says(s.mustInit(), "event-ttl", "kubectl ha apply")
 	s.underLoad(func() { s.apply(0) })
-	changed := s.apiServers()
-	for _, process := range changed {
+	for _, process := range s.apiServers() {
 		if !strings.Contains(process, "--event-ttl=2h") {
 			t.Errorf("an API server doesn't have the new flag: %s", process)
 		}
 	}
+	t.Run("rollback", func(t *testing.T) { s.in(t).checkRollback() })
+	s.writeAPIArguments("event-ttl: 2h")
+	s.checkUpdated(guide...)
+}
 
+// checkRollback applies a wrong setting under load. Only one controller may get it, and that one has to go back.
+func (s *site) checkRollback() {
+	before := s.apiServers()
 	s.writeAPIArguments("event-ttl: 2h, audit-policy-file: /etc/issue") // the API server only notices that when it starts
 	s.underLoad(func() {
 		if r := s.apply(1); !strings.Contains(r.stderr, "/etc/issue") || !strings.Contains(r.stderr, "previous settings again") {
-			t.Error("the error must contain the cause, and say that the controller uses its previous settings again")
+			s.t.Error("the error must contain the cause, and say that the controller uses its previous settings again")
 		}
 	})
 	restarted := 0
 	for i, process := range s.apiServers() {
 		if strings.Contains(process, "/etc/issue") {
-			t.Errorf("an API server still has the wrong setting: %s", process)
+			s.t.Errorf("an API server still has the wrong setting: %s", process)
 		}
-		if process != changed[i] {
+		if process != before[i] {
 			restarted++
 		}
 	}
 	if restarted != 1 {
-		t.Errorf("a wrong setting restarted %d controllers, want 1", restarted)
+		s.t.Errorf("a wrong setting restarted %d controllers, want 1", restarted)
 	}
-	s.writeAPIArguments("event-ttl: 2h")
-	s.checkUpdated(guide...)
 }
 
 // checkUpdated checks that the cluster is healthy and has the settings in the file, and that the update has left nothing on the hosts.

@@ -13,7 +13,6 @@ const appURL = "/api/v1/namespaces/default/services/app:8080/proxy/"
 
 // check checks what has to be true after every task.
 func (j *journey) check() {
-	j.awaitSettledNodes()
 	j.run("kubectl ha status -f cluster.yaml --wait=3m")
 	if nodes := strings.Fields(j.run("kubectl get nodes -o 'jsonpath={..metadata.name}'")); !slices.Equal(nodes,
 		slices.Sorted(slices.Values(append(j.members(), worker)))) {
@@ -22,6 +21,7 @@ func (j *journey) check() {
 	awaitRepair := j.disableServer(j.pick(balancers()))
 	j.checkApplication()
 	awaitRepair()
+	j.awaitSettledNodes()
 }
 
 // awaitSettledNodes waits until a flaw of new Nodes is over. k0s v1.36.3 can create their Lease without a time. The controller

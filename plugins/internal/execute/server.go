@@ -111,7 +111,7 @@ func (e *Executor) addBalancerSteps(s *server, h *loadbalancer.HAProxyMachine) {
 	s.conn, s.facts, s.services = h.Conn, h.Facts, lb.Services()
 	s.canStart = func(ctx context.Context) error { return lb.CheckCanStart(ctx, h) }
 	s.release = func(ctx context.Context) error { return lb.HandOver(ctx, h) } // a package upgrade can start keepalived
-	s.steps.Check = func(ctx context.Context) error { return lb.CheckOthers(ctx, h, servers) }
+	s.steps.Check = rollout.Patient(e.cp, func(ctx context.Context) error { return lb.CheckOthers(ctx, h, servers) })
 	s.steps.HandOver = step.Step{Title: "moving its clients", Run: s.release}
 	s.steps.Await = []step.Step{{Title: "waiting for HAProxy", Run: func(ctx context.Context) error {
 		return lb.StartServices(ctx, h, servers)

@@ -118,10 +118,7 @@ func awaitOthers(ctx context.Context, cp *controlplane.Scope, m *controlplane.Co
 		return nil
 	}
 	exempt := func(member etcd.Member) bool { return cp.Observed(m).Runs(member) || isExempt(cp, member) }
-	limit = min(limit, cp.Timeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %s", limit))
-	defer cancel()
-	err := kube.Wait(ctx, machine.PollInterval, func(ctx context.Context) error {
+	err := awaitFor(ctx, cp, limit, func(ctx context.Context) error {
 		s, err := controlplane.Ask(ctx, cp.Settings, others)
 		if err == nil {
 			err = etcd.CanRestart(s.State, exempt)
@@ -138,6 +135,19 @@ func awaitOthers(ctx context.Context, cp *controlplane.Scope, m *controlplane.Co
 			"fix that, and run the same command again", m.Name(), err)
 	}
 	return nil
+}
+
+func awaitFor(ctx context.Context, cp *controlplane.Scope, limit time.Duration, condition func(context.Context) error) error {
+	limit = min(limit, cp.Timeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %s", limit))
+	defer cancel()
+	return kube.Wait(ctx, machine.PollInterval, condition)
+}
+
+// Patient returns a Host.Check that only fails if a check keeps failing. For example, k0s restarts konnectivity's
+// servers a moment after a controller has returned, and HAProxy's health checks notice that.
+func Patient(cp *controlplane.Scope, check func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error { return awaitFor(ctx, cp, readyTimeout, check) }
 }
 
 // runsEtcd reports whether etcd may be running on the host.

@@ -35,13 +35,15 @@ func TestJourney(t *testing.T) {
 	j.writeClusterFile(text.block(t, "Quick start", "apiVersion"), k0s)
 
 	do := func(name string, act func()) {
-		passed := t.Run(name, func(t *testing.T) {
+		finished := false
+		t.Run(name, func(t *testing.T) {
 			j.t, j.user = t, j.user.In(t)
 			if act(); name != last {
 				j.check()
 			}
+			finished = true
 		})
-		if !passed { // the other tasks need a healthy cluster
+		if !finished { // the other tasks need a healthy cluster
 			t.FailNow()
 		}
 	}

@@ -33,7 +33,7 @@ func inOrder(seed uint64) []task {
 		{{"recover --from-backup", (*journey).restore}},
 		{{"recover", (*journey).recoverQuorum}},
 		{{"etcd-members", says("3 of 3 members healthy")}},
-		{{"init", says("Nothing changed")}},
+		{{"init", (*journey).initAgain}},
 	}
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(groups), func(a, b int) { groups[a], groups[b] = groups[b], groups[a] })
 	tasks := slices.Concat(groups...)
@@ -74,6 +74,20 @@ func (j *journey) changeSetting(command string) {
 	j.run(command + " --yes")
 	for _, name := range j.controllers {
 		j.on(name, "pgrep -a kube-apiserver | grep -q -e --event-ttl=2h")
+	}
+}
+
+// initAgain must not restart k0s. It may update the syncer's list of controllers, which join and eject leave as it is.
+func (j *journey) initAgain(command string) {
+	processes := func() (all []string) {
+		for _, name := range j.controllers {
+			all = append(all, j.on(name, "pgrep kube-apiserver"))
+		}
+		return all
+	}
+	before := processes()
+	if j.run(command); !slices.Equal(processes(), before) {
+		j.t.Error("an API server has restarted")
 	}
 }
 

@@ -60,7 +60,7 @@ func (j *journey) checkApplication() {
 // disableServer takes a controller out of HAProxy by hand. The function that it returns waits until the syncer has undone that.
 func (j *journey) disableServer(balancer string) (awaitRepair func()) {
 	const (
-		send    = " | socat - UNIX:/var/lib/haproxy/kubectl-ha.sock"
+		send    = " | socat -t 30 - UNIX:/var/lib/haproxy/kubectl-ha.sock"
 		backend = "kubeAPI_backend"
 		// See "show servers state" in HAProxy's management guide: the name, the operational and the administrative state.
 		listServers = "echo show servers state " + backend + send + " | awk '$6 == 2 && $7 == 0 { print $4 }'"

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // appURL leads to the application through the API server and konnectivity.
@@ -21,21 +20,6 @@ func (j *journey) check() {
 	awaitRepair := j.disableServer(j.pick(balancers()))
 	j.checkApplication()
 	awaitRepair()
-	j.awaitSettledNodes()
-}
-
-// awaitSettledNodes waits until a flaw of new Nodes is over. k0s v1.36.3 can create their Lease without a time. The controller
-// manager then marks the Node as not ready for a few seconds, 50 s after it has joined.
-func (j *journey) awaitSettledNodes() {
-	j.eventually("the Nodes are past their first minute", func() error {
-		times, err := j.try("kubectl get nodes -o 'jsonpath={..metadata.creationTimestamp}'")
-		for text := range strings.FieldsSeq(times) {
-			if created, _ := time.Parse(time.RFC3339, text); time.Since(created) < time.Minute {
-				return errors.New("one was created at " + text)
-			}
-		}
-		return err
-	})
 }
 
 // checkApplication checks that the application has all earlier notes, and adds one.

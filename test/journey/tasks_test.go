@@ -1,11 +1,13 @@
 package journey
 
 import (
+	"errors"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 )
 
 // task is a row of the README's everyday tasks. run gets the row's command, replaces its examples, and adds the flags that
@@ -22,12 +24,12 @@ func inOrder(seed uint64) []task {
 	groups := [][]task{ // whose tasks follow each other
 		{{"apply", (*journey).changeSetting}},
 		{{"validate", says("valid")}},
-		{{"status", says("same as in the cluster file")}},
+		{{"status", settled(says("same as in the cluster file"))}},
 		{{"kubeconfig", (*journey).getKubeconfig}},
-		{{"join", (*journey).join}, {"eject", (*journey).eject}},
+		{{"join", (*journey).join}, {"eject", settled((*journey).eject)}},
 		{{"eject --replace-with", (*journey).replaceDead}},
-		{{"reboot", changes("cat /proc/sys/kernel/random/boot_id", (*journey).allHosts)}},
-		{{"maintenance start", (*journey).startMaintenance}, {"maintenance end", (*journey).endMaintenance}},
+		{{"reboot", settled(changes("cat /proc/sys/kernel/random/boot_id", (*journey).allHosts))}},
+		{{"maintenance start", settled((*journey).startMaintenance)}, {"maintenance end", (*journey).endMaintenance}},
 		{{"restart", changes("sha256sum /var/lib/k0s/pki/server.crt", (*journey).members)}},
 		{{"backup", (*journey).backUp}},
 		{{"recover --from-backup", (*journey).restore}},
@@ -42,6 +44,23 @@ func inOrder(seed uint64) []task {
 		tasks[backup], tasks[restore] = tasks[restore], tasks[backup]
 	}
 	return append(tasks, task{last, (*journey).reset})
+}
+
+// settled delays a task that needs ready Nodes until a flaw of new ones is over. k0s v1.36.3 can create their Lease without
+// a time. The controller manager then marks the Node as not ready for a few seconds, 50 s after it has joined.
+func settled(run func(*journey, string)) func(*journey, string) {
+	return func(j *journey, command string) {
+		j.eventually("the Nodes are past their first minute", func() error {
+			times, err := j.try("kubectl get nodes -o 'jsonpath={..metadata.creationTimestamp}'")
+			for text := range strings.FieldsSeq(times) {
+				if created, _ := time.Parse(time.RFC3339, text); time.Since(created) < time.Minute {
+					return errors.New("one was created at " + text)
+				}
+			}
+			return err
+		})
+		run(j, command)
+	}
 }
 
 // says returns a task that only has to print a text.

@@ -73,6 +73,16 @@ func (n *Instance) Service(ctx context.Context, name string) (Service, error) {
 	}, nil
 }
 
+// KonnectivityServerCount returns how many servers the host's konnectivity server announces to agents. It's 0 if that
+// server isn't running.
+func (n *Instance) KonnectivityServerCount(ctx context.Context) (int, error) {
+	out, err := n.Conn.Output(ctx, shell.Script(`pgrep -af '^[^ ]*/konnectivity-server ' || :`), nil)
+	_, rest, _ := strings.Cut(out, " --server-count=")
+	count := 0
+	_, _ = fmt.Sscan(rest, &count) // without the flag, it stays 0
+	return count, err
+}
+
 // crashScript prints the processes that keep ending. k0s starts a component again if it ends (k0s v1.36.3,
 // pkg/supervisor).
 const crashScript = `[ -d /run/systemd/system ] || exit 0

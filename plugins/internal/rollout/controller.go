@@ -28,7 +28,7 @@ func ControllerHost(cp *controlplane.Scope, m *controlplane.Controller) Host {
 		Name:     m.Name(),
 		Check:    func(ctx context.Context) error { return checkOthers(ctx, cp, m) },
 		HandOver: step.Step{Run: func(ctx context.Context) error { return HandOver(ctx, cp, m) }},
-		Await:    []step.Step{AwaitRestart(cp, m), awaitComponents(cp, m)},
+		Await:    []step.Step{AwaitRestart(cp, m), awaitComponents(cp, m), awaitServerCount(cp, m)},
 	}
 }
 

@@ -76,7 +76,9 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	stage.add(restart, DeleteNodes{where(losesNode)})
 	// The controllers' own kubelets have started before k0s's leader had the new settings for them.
 	kubelets := filter(voters, func(c controller) bool { return c.Node != "" && !c.Drift.LosesNode && isStale(c.Host) })
-	stage.add(RestartControllers{Restarting: restartOf(s, inUpdateOrder(s, kubelets)), Marked: nodesOf(s, on(kubelets), isStale)})
+	stage.add(RestartControllers{
+		Restarting: restartOf(s, inUpdateOrder(s, kubelets)), Marked: nodesOf(s, on(kubelets), isStale),
+	})
 	stage.add(UpdateWorkers{
 		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, Marked: nodesOf(s, on(nil, workers...), isStale),
 		BatchSize: batchSize(s, len(allWorkers)), Percent: workerPercent(s), Taint: taintFor(s, false),

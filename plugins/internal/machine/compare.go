@@ -196,7 +196,8 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 // a rollback needn't restore it. A password or query from a variable doesn't count, because it can differ in each run.
 func (m *Machine) receiptPath(f *config.UploadFile) string {
 	_, query, _ := strings.Cut(m.Entry.Written(f.Source), "?")
-	return fmt.Sprintf("%s/%x", k0s.ReceiptDir, sha256.Sum256(fmt.Appendln(nil, downloaded(f), withoutSecrets(f.Source), query)))
+	name := sha256.Sum256(fmt.Appendln(nil, downloaded(f), withoutSecrets(f.Source), query))
+	return fmt.Sprintf("%s/%x", k0s.ReceiptDir, name)
 }
 
 // writeReceipt records that the host has just downloaded an entry's URL.

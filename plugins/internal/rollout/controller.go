@@ -137,7 +137,8 @@ func awaitOthers(ctx context.Context, cp *controlplane.Scope, m *controlplane.Co
 	return nil
 }
 
-func awaitFor(ctx context.Context, cp *controlplane.Scope, limit time.Duration, condition func(context.Context) error) error {
+func awaitFor(ctx context.Context, cp *controlplane.Scope, limit time.Duration,
+	condition func(context.Context) error) error {
 	limit = min(limit, cp.Timeout)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("timed out after %s", limit))
 	defer cancel()

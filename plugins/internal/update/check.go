@@ -42,7 +42,8 @@ func (r *Updater) CheckSettings(ctx context.Context, p plan.Plan) []error {
 // setting with k0s's own load balancing. Otherwise, plan.NewAddressIsOurs checks it.
 func checkExternalAddress(ctx context.Context, u *drift.Update) error {
 	address := u.Config.ExternalAddress()
-	if address == "" || !slices.ContainsFunc(u.Fields, func(c config.Change) bool { return c.Path == "spec.api.externalAddress" }) {
+	isAddress := func(c config.Change) bool { return c.Path == "spec.api.externalAddress" }
+	if address == "" || !slices.ContainsFunc(u.Fields, isAddress) {
 		return nil
 	}
 	return u.CheckResolves(ctx, address)

@@ -265,7 +265,7 @@ func writeTarGz(path string, files []string, at time.Time) error {
 	if err != nil {
 		return err
 	}
-	compressed := gzip.NewWriter(out)
+	compressed, _ := gzip.NewWriterLevel(out, gzip.BestCompression) // like goreleaser; the level is valid
 	archive := tar.NewWriter(compressed)
 	err = eachFile(files, func(info os.FileInfo, content io.Reader) error {
 		header := &tar.Header{Name: info.Name(), Mode: int64(info.Mode().Perm()), Size: info.Size(), ModTime: at}

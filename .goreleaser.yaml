@@ -17,7 +17,10 @@ builds:
     env: [CGO_ENABLED=0]
     goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
-    flags: [-trimpath, -buildvcs=true] # --version prints the version that the go command stores
+    flags:
+      - -trimpath
+      - -buildvcs=true # --version prints the version that the go command stores
+      - -tags=grpcnotrace # nothing shows gRPC's traces, and this keeps the archives below 20 MB
     ldflags:
       - -s -w
       - -X github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall.release={{ mustReadFile "bin/syncer-files" }}

@@ -221,6 +221,8 @@ type UploadFile struct {
 
 	// K0sVersion is spec.k0s.version, if the source is a URL with the placeholder %v.
 	K0sVersion string `json:",omitempty"`
+	// Written is a URL before its variables were replaced. It's only set along with the URL's placeholders for a host.
+	Written string `json:"-"`
 }
 
 func (u *UploadFile) fields(m mapping) {

@@ -60,11 +60,18 @@ func (d *Drift) CompareNodes(nodes []kube.Node) {
 		if n == nil || !u.Entry.RunsKubelet() {
 			continue
 		}
-		if n.AwaitsRestart {
-			u.Changes = append(u.Changes, NewWorkerConfig())
-		}
 		if update := compareNode(u, *n); len(update.Changes) > 0 {
 			d.Nodes = append(d.Nodes, update)
+		}
+	}
+}
+
+// AddAwaitedRestarts adds a change for each kubelet that an interrupted update hasn't restarted. Plans don't need that,
+// because the state has the Nodes.
+func (d *Drift) AddAwaitedRestarts(nodes []kube.Node) {
+	for _, u := range d.Hosts() {
+		if n := u.OwnNode(nodes); n != nil && n.AwaitsRestart && u.Entry.RunsKubelet() {
+			u.Changes = append(u.Changes, NewWorkerConfig())
 		}
 	}
 }

@@ -174,7 +174,7 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 	paths := Paths(all)
 	for _, c := range all {
 		if c.Entry.IsURL() {
-			paths = append(paths, m.receiptPath(c.Entry))
+			paths = append(paths, receiptPath(c.Entry))
 		}
 	}
 	states, err := m.fileStates(ctx, paths...)
@@ -183,7 +183,7 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 	}
 	for i, c := range all {
 		s := states[i]
-		hasReceipt := func() bool { return states[slices.Index(paths, m.receiptPath(c.Entry))].contains(s.fingerprint) }
+		hasReceipt := func() bool { return states[slices.Index(paths, receiptPath(c.Entry))].contains(s.fingerprint) }
 		if !c.matches(s) || c.Entry.IsURL() && !hasReceipt() {
 			c.hidden = s.fingerprint != "missing" && (s.mode&0o004 == 0 || s.size() > maxDiffSize)
 			changed = append(changed, c)
@@ -194,8 +194,8 @@ func (m *Machine) ChangedFiles(ctx context.Context, local *Samples) ([]Copy, err
 
 // receiptPath returns the file in which a host keeps the fingerprint of what it has downloaded. Each URL has its own, so
 // a rollback needn't restore it. A password or query from a variable doesn't count, because it can differ in each run.
-func (m *Machine) receiptPath(f *config.UploadFile) string {
-	_, query, _ := strings.Cut(m.Entry.Written(f.Source), "?")
+func receiptPath(f *config.UploadFile) string {
+	_, query, _ := strings.Cut(f.Written, "?")
 	name := sha256.Sum256(fmt.Appendln(nil, downloaded(f), withoutSecrets(f.Source), query))
 	return fmt.Sprintf("%s/%x", k0s.ReceiptDir, name)
 }
@@ -206,10 +206,10 @@ func (m *Machine) writeReceipt(ctx context.Context, f *config.UploadFile) error 
 	if err != nil {
 		return err
 	}
-	if err := m.makeDir(ctx, &config.UploadFile{DirPerm: "0700"}, m.receiptPath(f)); err != nil {
+	if err := m.makeDir(ctx, &config.UploadFile{DirPerm: "0700"}, receiptPath(f)); err != nil {
 		return err
 	}
-	return m.Conn.WriteFile(ctx, m.receiptPath(f), []byte(states[0].fingerprint), 0o600)
+	return m.Conn.WriteFile(ctx, receiptPath(f), []byte(states[0].fingerprint), 0o600)
 }
 
 // WithoutFiles returns the entries for all of a host's files, except for those with these paths.

@@ -28,6 +28,7 @@ func (m *Machine) filesFor(k0sVersion string) []*config.UploadFile {
 			version, _ := k0s.ParseVersion(cmp.Or(k0sVersion, f.K0sVersion)) // it's valid, or the URL doesn't need it
 			own := *f
 			own.Source = k0s.DownloadURL(f.Source, version, m.Facts.Arch)
+			own.Written = k0s.DownloadURL(m.Entry.Written(f.Source), version, m.Facts.Arch)
 			files[i] = &own
 		}
 	}

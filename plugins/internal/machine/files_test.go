@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
+	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 )
 
 // tree creates local files and returns their directory.
@@ -86,5 +87,33 @@ func TestFilesDontBecomeWritableForEveryone(t *testing.T) {
 		if got := modeOf(entry, list[0].mode); got != c.want {
 			t.Errorf("%s: got %o, want %o", name, got, c.want)
 		}
+	}
+}
+
+func TestOnlyANewVersionChangesTheReceipt(t *testing.T) {
+	receipt := func(version, token string) string {
+		t.Setenv("TOKEN", token)
+		f, err := config.Parse("cluster.yaml", []byte(`
+apiVersion: k0sctl.k0sproject.io/v1beta1
+kind: Cluster
+spec:
+  hosts:
+    - role: controller
+      ssh: {address: 10.0.0.1}
+      files: [{src: "https://x.example/bundle?v=%v&token=${TOKEN}", dst: /d/bundle}]
+  k0s: {version: v1.36.3+k0s.2}
+`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := &Machine{Entry: f.Cluster.Controllers()[0], Facts: &host.Facts{Arch: "amd64"}}
+		return receiptPath(m.filesFor(version)[0])
+	}
+	first := receipt("v1.36.3+k0s.2", "first-token")
+	if receipt("v1.36.3+k0s.2", "second-token") != first {
+		t.Error("a new token causes a download")
+	}
+	if receipt("v1.36.4+k0s.0", "first-token") == first {
+		t.Error("a new version causes no download")
 	}
 }

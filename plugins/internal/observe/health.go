@@ -34,6 +34,7 @@ func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	comparing.Wait()
 	if d != nil {
 		d.CompareNodes(s.Objects.Nodes)
+		d.AddAwaitedRestarts(s.Objects.Nodes)
 		s.Settings = settingsOf(d, unknown)
 		s.Settings.Syncer = cp.File.LoadBalancer.Syncer.Enabled
 	}

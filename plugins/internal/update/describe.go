@@ -66,6 +66,12 @@ func (r *Updater) Preview(v *preview.Preview, stage plan.Stage) {
 			v.Append(preview.Update, "the ClusterConfig object", r.drift.Dynamic.Changes...)
 		case plan.UpdateControllers:
 			change(preview.Update, r.shown(a.Hosts, nil))
+		case plan.RestartControllers:
+			for _, m := range r.cp.FindAll(a.Hosts) {
+				if slices.Contains(a.Marked, r.cp.Observed(m).Node) {
+					v.Append(preview.Update, m.Name(), drift.NewWorkerConfig())
+				}
+			}
 		case plan.UpdateWorkers:
 			change(preview.Update, r.shown(a.Hosts, a.Marked))
 		case plan.RenewKubeconfigs:
@@ -98,8 +104,7 @@ func (r *Updater) shown(hosts []plan.Host, marked []string) []*drift.Update {
 		u := *original
 		u.Changes = slices.Clone(u.Changes)
 		add := func(where, text string) { u.Changes = append(u.Changes, drift.Change{Where: where, Text: text}) }
-		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && slices.Contains(marked, n.Name) &&
-			!n.AwaitsRestart { // otherwise, it already has that change
+		if n := u.OwnNode(r.cp.State.Objects.Nodes); n != nil && slices.Contains(marked, n.Name) {
 			u.Changes = append(u.Changes, drift.NewWorkerConfig())
 		}
 		if u.Upgrade != "" {

@@ -359,6 +359,18 @@ func (a DeleteTargetObjects) effect(p prediction) {
 	})
 }
 
+// RestrictSyncer keeps an installed syncer from sending traffic to the controller's address, which another machine may
+// get. While the EtcdMember exists, the syncer still needs that address.
+type RestrictSyncer struct {
+	Removal
+	noEffect
+}
+
+// Describe implements Action.
+func (RestrictSyncer) Describe() Description {
+	return Description{ID: "restrict-syncer", Title: "Remove it from the syncer's policy"}
+}
+
 // DeleteTargetNode deletes the worker's Node.
 type DeleteTargetNode struct {
 	Removal

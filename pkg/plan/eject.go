@@ -108,7 +108,9 @@ func (e *ejection) cleanUp() {
 	e.addIf(e.state.Endpoint.Unicast, UpdatePeers{on(e.remaining)})
 	e.add(RemoveFromBalancer{Removal: r}, RemoveFromConfigMap{Removal: r}, RecordRemoval{Removal: r})
 	e.addIf(r.Listed && !r.KeepEntry, RemoveFromFile{Removal: r})
-	e.add(DeleteTargetObjects{r, e.nodeDeletion(e.state, r)}, VerifyRemoval{Removal: r})
+	e.add(DeleteTargetObjects{r, e.nodeDeletion(e.state, r)})
+	e.addIf(len(e.state.Objects.Syncer) > 0, RestrictSyncer{Removal: r})
+	e.add(VerifyRemoval{Removal: r})
 	e.Last = true
 }
 

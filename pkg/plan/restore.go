@@ -160,6 +160,9 @@ func (g Restore) setUpOthers(s *health.Snapshot, seed controller) Stage {
 		}
 	}
 	stage := setUp(s, left.Scope.Ignored)
+	if i := slices.Index(stage.Actions, Action(VerifyCluster{})); i >= 0 { // the backup lacks the Nodes of newer controllers
+		stage.Actions = slices.Insert(stage.Actions, i+1, Action(SyncerLabels))
+	}
 	stage.Checks = append(stage.Checks, BackupFitsHosts)
 	stage.Warnings = append(stage.Warnings, left.Warnings...)
 	stage.Incomplete = append(stage.Incomplete, left.Incomplete...)

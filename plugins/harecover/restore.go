@@ -170,6 +170,8 @@ func (o *Options) printRestored(out io.Writer, file *backup.File, version string
 	fmt.Fprintf(out, "Restored the backup from %s.\n", file.Taken.Local().Format(time.DateTime))
 	fmt.Fprintln(out, "Only the API's objects went back. The data in volumes, resources outside the cluster, and newer "+
 		"files in k0s's manifests folder didn't.")
+	fmt.Fprintf(out, "The controllers have the backup's settings. If you've changed settings since, apply them again: %s\n",
+		o.WithClusterFlags("kubectl ha apply"))
 	if len(unknownNodes) > 0 {
 		fmt.Fprintf(out, "These Nodes joined after the backup. To register them again, restart k0s on them: %s\n",
 			strings.Join(unknownNodes, ", "))

@@ -38,6 +38,8 @@ type journey struct {
 	spare         string // a new machine
 	inMaintenance string
 	notes         string // what the application's volume should have
+
+	hasNewerSettings bool // than the backup
 }
 
 // startHosts creates machines with the README's addresses, and gives the user access to them. They have k0s, because the

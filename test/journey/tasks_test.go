@@ -91,6 +91,7 @@ func changes(script string, hosts func(*journey) []string) func(*journey, string
 func (j *journey) changeSetting(command string) {
 	j.run(`sed -i 's/^\( *\)externalAddress:.*/&\n\1extraArgs: {event-ttl: 2h}/' cluster.yaml`)
 	j.run(command + " --yes")
+	j.hasNewerSettings = true
 	for _, name := range j.controllers {
 		j.on(name, "pgrep -a kube-apiserver | grep -q -e --event-ttl=2h")
 	}
@@ -123,6 +124,7 @@ func (j *journey) join(command string) {
 func (j *journey) eject(command string) {
 	name := j.pick(j.controllers)
 	j.run(j.withHosts(command, name) + " --yes")
+	j.on(j.pick(balancers()), "! grep -F '\""+j.host(name).Address().String()+"/' /etc/kubectl-ha/lb-helper.json")
 	j.retire(name)
 }
 
@@ -155,12 +157,16 @@ func (j *journey) endMaintenance(command string) {
 func (j *journey) backUp(command string) {
 	j.run("kubectl create configmap before-the-backup")
 	j.run(command)
+	j.hasNewerSettings = false
 	j.run("mv k0s-backup-*.tar.gz saved.tar.gz && kubectl delete configmap before-the-backup")
 }
 
 func (j *journey) restore(command string) {
 	j.run(strings.Replace(command, "FILE", "saved.tar.gz", 1) + " --replace-cluster " + clusterName)
 	j.run("kubectl get configmap before-the-backup")
+	if j.hasNewerSettings { // as the command advises
+		j.run("kubectl ha apply -f cluster.yaml --yes")
+	}
 }
 
 // recoverQuorum loses all controllers but one, and adds new machines with their addresses.

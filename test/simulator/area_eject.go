@@ -191,6 +191,8 @@ func (r *run) executeEject(action plan.Action) error {
 		return l.deleteNode()
 	case plan.DeleteTargetObjects:
 		return l.deleteObjects()
+	case plan.RestrictSyncer: // the world has no policies
+		return nil
 	case plan.VerifyRemoval:
 		return r.await(r.seed, "has a healthy cluster", l.isVerified)
 	}

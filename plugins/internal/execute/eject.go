@@ -14,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
 // RemovalInputs are the flags of ha eject that make no difference to the plan.
@@ -130,6 +131,8 @@ func (l *removal) step(action plan.Action) step.Step {
 		return l.removeEntry()
 	case plan.DeleteTargetObjects:
 		return l.deleteObjects()
+	case plan.RestrictSyncer:
+		return syncerinstall.Restrict(cp, lb, l.servers().Servers)
 	case plan.DeleteTargetNode:
 		return l.deleteNode()
 	case plan.VerifyRemoval:

@@ -128,3 +128,24 @@ func (a allowance) apply(ctx context.Context) error {
 	})
 	return errors.Join(err, importImage(ctx, a.cp.Settings, c.hosts, c.image))
 }
+
+// Restrict undoes Allow for the servers of a removed controller. Networks from the cluster file stay allowed.
+func Restrict(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, removed []haproxy.BackendServer) step.Step {
+	restrict := func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
+		policy, _, err := h.ReadPolicy(ctx)
+		if err != nil || policy == nil {
+			return err
+		}
+		remaining, _ := cp.AllServers()
+		needed := slices.Concat(loadbalancer.Networks(remaining), lb.Config.Syncer.Networks)
+		policy.Networks = slices.DeleteFunc(policy.Networks, func(n netip.Prefix) bool {
+			return slices.Contains(loadbalancer.Networks(removed), n) && !slices.Contains(needed, n)
+		})
+		text, err := loadbalancer.PolicyText(*policy)
+		if err != nil {
+			return err
+		}
+		return h.WritePolicy(ctx, text)
+	}
+	return step.Step{Run: func(ctx context.Context) error { return lb.Each(ctx, restrict) }}
+}

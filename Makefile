@@ -15,7 +15,7 @@ LINT      := $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2
 ACTIONLINT := $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 # v2.15.0 and v2.15.1 change checksums.txt after signing it.
 GORELEASER := $(GO) run github.com/goreleaser/goreleaser/v2@v2.16.0
-# All targets use the flags of a release, so they share Go's build cache. Only the race detector needs its own build. `make lint`
+# All targets use the same flags, so they share Go's build cache. Only the race detector needs its own build. `make lint`
 # runs go vet, so the tests don't.
 export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off)
 export CGO_ENABLED := 0

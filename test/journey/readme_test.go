@@ -53,12 +53,16 @@ func (r readme) commands() map[string]string {
 
 // TestEveryRowHasATask needs no hosts, so `make test` notices a new row before a release does.
 func TestEveryRowHasATask(t *testing.T) {
+	text := readREADME(t)
+	if rows := strings.Count(text.section("Everyday tasks"), "\n|") - 2; rows != len(text.commands()) {
+		t.Errorf("the README has %d rows, but only %d different commands", rows, len(text.commands()))
+	}
 	names := []string{"init --lb"} // it's for a cluster without a load balancer; see TestAClusterMadeByOtherMeansIsAdopted
 	for _, task := range inOrder(1) {
 		names = append(names, task.name)
 	}
 	slices.Sort(names)
-	if rows := slices.Sorted(maps.Keys(readREADME(t).commands())); !slices.Equal(rows, names) {
+	if rows := slices.Sorted(maps.Keys(text.commands())); !slices.Equal(rows, names) {
 		t.Errorf("the README has the rows\n%q, but the journey has the tasks\n%q", rows, names)
 	}
 }

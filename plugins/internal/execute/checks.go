@@ -256,6 +256,7 @@ func (e *Executor) warnOfDrift(ctx context.Context) {
 		u.IgnoreAddresses(cp)
 	}
 	d.CompareNodes(e.cp.State.Objects.Nodes)
+	d.AddAwaitedRestarts(e.cp.State.Objects.Nodes)
 	if changes := d.String(); changes != "" {
 		cp.Report.Warn(fmt.Sprintf("this command doesn't change the settings of running hosts: run `%s` for that\n%s",
 			e.options.WithClusterFlags("kubectl ha apply"), changes))

@@ -20,7 +20,23 @@ import (
 // Allow allows an installed syncer to send traffic to all controllers, and copies its image to the joining hosts. It
 // looks for the syncer's files on the hosts, because the cluster file may not mention the syncer.
 func Allow(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, joining []*machine.Machine) step.Step {
-	a := allowance{cp: cp, lb: lb, joining: joining}
+	return allowance{cp: cp, lb: lb, joining: joining}.step()
+}
+
+// Restrict undoes Allow for the servers of a removed controller. Networks from the cluster file stay allowed.
+func Restrict(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, removed []haproxy.BackendServer) step.Step {
+	a := allowance{cp: cp, lb: lb, removed: loadbalancer.Networks(removed)}
+	s := a.step()
+	s.Run = func(ctx context.Context) error { // the controller is gone, so another run would have nothing to do
+		if err := a.apply(ctx); err != nil {
+			return fmt.Errorf("%w: fix that, and run `kubectl ha apply -f FILE`", err)
+		}
+		return nil
+	}
+	return s
+}
+
+func (a allowance) step() step.Step {
 	return step.Step{
 		Skip: func(ctx context.Context) (string, error) {
 			c, err := a.changes(ctx)
@@ -42,6 +58,7 @@ type allowance struct {
 	cp      *controlplane.Scope
 	lb      *loadbalancer.LoadBalancer
 	joining []*machine.Machine
+	removed []netip.Prefix // no longer needed
 }
 
 // allowChanges is what has to change so that the syncer can send traffic to all servers, and run on the new hosts.
@@ -52,7 +69,7 @@ type allowChanges struct {
 	lines    []string
 }
 
-// changes only adds networks to a policy, so networks that an administrator has allowed stay allowed.
+// changes keeps the other networks in a policy, so those that an administrator has allowed stay allowed.
 func (a allowance) changes(ctx context.Context) (allowChanges, error) {
 	c := allowChanges{policies: map[*loadbalancer.HAProxyMachine][]byte{}}
 	servers, _ := a.cp.AllServers()
@@ -62,23 +79,25 @@ func (a allowance) changes(ctx context.Context) (allowChanges, error) {
 		if err != nil || policy == nil {
 			return err
 		}
-		added := loadbalancer.Networks(outside(policy.Networks, servers))
-		if len(added) == 0 {
+		networks := machine.Filter(policy.Networks, func(n netip.Prefix) bool {
+			return !slices.Contains(a.removed, n) || slices.Contains(a.lb.Config.Syncer.Networks, n)
+		})
+		networks = append(networks, loadbalancer.Networks(outside(networks, servers))...)
+		if slices.Equal(networks, policy.Networks) {
 			return nil
 		}
-		policy.Networks = append(policy.Networks, added...)
+		policy.Networks = networks
 		text, err := loadbalancer.PolicyText(*policy)
 		mu.Lock()
 		defer mu.Unlock()
 		c.policies[h] = text
-		c.lines = append(c.lines, fmt.Sprintf("%s: %s: also allow servers in %s",
-			h.Conn.Name(), lbhelper.DefaultPolicyPath, list(added)))
+		c.lines = append(c.lines, fmt.Sprintf("%s: %s: allow servers in %s",
+			h.Conn.Name(), lbhelper.DefaultPolicyPath, list(networks)))
 		return err
 	})
-	if err != nil {
+	if slices.Sort(c.lines); err != nil || len(a.joining) == 0 {
 		return c, err
 	}
-	slices.Sort(c.lines)
 	if c.image, err = a.findImage(ctx); err != nil || c.image.Path == "" {
 		return c, err
 	}
@@ -127,25 +146,4 @@ func (a allowance) apply(ctx context.Context) error {
 		return h.WritePolicy(ctx, text)
 	})
 	return errors.Join(err, importImage(ctx, a.cp.Settings, c.hosts, c.image))
-}
-
-// Restrict undoes Allow for the servers of a removed controller. Networks from the cluster file stay allowed.
-func Restrict(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, removed []haproxy.BackendServer) step.Step {
-	restrict := func(ctx context.Context, h *loadbalancer.HAProxyMachine) error {
-		policy, _, err := h.ReadPolicy(ctx)
-		if err != nil || policy == nil {
-			return err
-		}
-		remaining, _ := cp.AllServers()
-		needed := slices.Concat(loadbalancer.Networks(remaining), lb.Config.Syncer.Networks)
-		policy.Networks = slices.DeleteFunc(policy.Networks, func(n netip.Prefix) bool {
-			return slices.Contains(loadbalancer.Networks(removed), n) && !slices.Contains(needed, n)
-		})
-		text, err := loadbalancer.PolicyText(*policy)
-		if err != nil {
-			return err
-		}
-		return h.WritePolicy(ctx, text)
-	}
-	return step.Step{Run: func(ctx context.Context) error { return lb.Each(ctx, restrict) }}
 }

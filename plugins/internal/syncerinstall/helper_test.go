@@ -170,6 +170,19 @@ func TestAllow(t *testing.T) {
 	if skip() == "" {
 		t.Error("not skipped the second time")
 	}
+
+	after.Networks = append(after.Networks, netip.MustParsePrefix("10.10.9.9/32"))
+	if text, err = loadbalancer.PolicyText(*after); err != nil {
+		t.Fatal(err)
+	}
+	h.Files[lbhelper.DefaultPolicyPath] = string(text)
+	removed := []haproxy.BackendServer{{Address: netip.MustParseAddr("10.10.9.9")}, {Address: netip.MustParseAddr("10.10.2.2")}}
+	if err := Restrict(i.cp, i.lb, removed).Run(t.Context()); err != nil { // a replacement has the second address
+		t.Fatal(err)
+	}
+	if got := list(policyOn(t, h).Networks); got != "10.10.0.0/23, 10.10.2.2/32" {
+		t.Errorf("after a removal, got the networks %s", got)
+	}
 }
 
 func TestOutside(t *testing.T) {

@@ -91,6 +91,9 @@ func LabelNodes(cp *controlplane.Scope) step.Step {
 	return step.Step{
 		Skip: func(ctx context.Context) (string, error) {
 			k, err := cp.API(ctx)
+			if errors.Is(err, controlplane.ErrNotRunning) {
+				return "", nil // a dry run
+			}
 			if err != nil {
 				return "", err
 			}

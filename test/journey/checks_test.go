@@ -46,8 +46,9 @@ func (j *journey) disableServer(balancer string) (awaitRepair func()) {
 	const (
 		send    = " | socat -t 30 - UNIX:/var/lib/haproxy/kubectl-ha.sock"
 		backend = "kubeAPI_backend"
-		// See "show servers state" in HAProxy's management guide: the name, the operational and the administrative state.
-		listServers = "echo show servers state " + backend + send + " | awk '$6 == 2 && $7 == 0 { print $4 }'"
+		// See "show servers state" in HAProxy's management guide: the name, the operational and the administrative state. A
+		// server that was disabled in the configuration keeps the flag 4.
+		listServers = "echo show servers state " + backend + send + " | awk '$6 == 2 && ($7 == 0 || $7 == 4) { print $4 }'"
 	)
 	server := j.pick(strings.Fields(j.on(balancer, listServers)))
 	j.on(balancer, "echo set server "+backend+"/"+server+" state maint"+send+" | { ! grep .; }")

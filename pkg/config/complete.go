@@ -42,6 +42,7 @@ func (f *File) complete() Problems {
 	c.ports()
 	c.address()
 	c.machines()
+	c.proxies()
 	f.addWarnings(c.warnings)
 	return c.problems
 }

@@ -115,6 +115,24 @@ func (b *Balancer) Validate(ctx context.Context, content []byte) error {
 	if err := b.machine.WriteFile(ctx, candidate, content, 0o600); err != nil {
 		return fmt.Errorf("validating the new %s: %w", config, err)
 	}
+	err := b.validateFile(ctx, candidate, shell.Exec("rm", "-f", "--", candidate))
+	if err == nil {
+		b.valid = sha256.Sum256(content)
+	}
+	return err
+}
+
+// ValidatePresent is like Validate, for the file that the host has now. It changes nothing, and needs no lock.
+func (b *Balancer) ValidatePresent(ctx context.Context) error {
+	if err := b.locate(ctx); err != nil {
+		return err
+	}
+	return b.validateFile(ctx, b.config, shell.Script(":"))
+}
+
+// validateFile lets HAProxy check a file in the place of its configuration file, and then runs a command.
+func (b *Balancer) validateFile(ctx context.Context, candidate string, afterwards shell.Command) error {
+	config := b.config
 	var files []string
 	for _, file := range slices.Concat(b.others.Before, []File{{Path: candidate}}, b.others.After) {
 		files = append(files, "-f", file.Path)
@@ -128,15 +146,14 @@ if [ -r "$f" ] && (. "$f") >/dev/null 2>&1; then . "$f"; fi; done
 set +a
 out=$(%s -c -W %s %s 2>&1 </dev/null)
 code=$?
-rm -f -- %s
-printf '%%s\n%%s\n' "$code" "$out"`, b.options.Executable, files, b.arguments, candidate)
+%s
+printf '%%s\n%%s\n' "$code" "$out"`, b.options.Executable, files, b.arguments, afterwards)
 	out, err := b.machine.Output(ctx, script, nil)
 	if err != nil {
-		return fmt.Errorf("validating the new %s: %w", config, err)
+		return fmt.Errorf("validating %s: %w", config, err)
 	}
 	code, output, _ := strings.Cut(out, "\n")
 	if code == "0" {
-		b.valid = sha256.Sum256(content)
 		return nil
 	}
 	output = strings.ReplaceAll(output, candidate, config)
@@ -160,20 +177,12 @@ func (b *Balancer) Check(ctx context.Context, plan *Plan) error {
 // CheckCanStart returns an error if HAProxy rejects the configuration that the host has now. A running HAProxy only
 // notices that at its next start.
 func (b *Balancer) CheckCanStart(ctx context.Context) error {
-	return b.locked(ctx, func() error {
-		if err := b.locate(ctx); err != nil {
-			return err
-		}
-		content, err := b.machine.ReadFile(ctx, b.config)
-		if err == nil {
-			err = b.Validate(ctx, content)
-		}
-		if invalid, ok := errors.AsType[*ValidationError](err); ok {
-			return fmt.Errorf("HAProxy wouldn't start again, because it rejects its configuration: %s: correct that",
-				invalid.Output)
-		}
-		return err
-	})
+	err := b.ValidatePresent(ctx)
+	if invalid, ok := errors.AsType[*ValidationError](err); ok {
+		return fmt.Errorf("HAProxy wouldn't start again, because it rejects its configuration: %s: correct that",
+			invalid.Output)
+	}
+	return err
 }
 
 // Validated says whether content is the last one that passed Validate. Validation takes longer than everything else

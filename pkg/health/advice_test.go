@@ -93,9 +93,13 @@ func adviceCases() []adviceCase {
 		{situation{"a worker's join was interrupted", JoinUnfinished, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}})
 		}}, "join", ""},
-		{situation{"a worker has joined after the backup", NodeNotReady, func(s healthy) {
+		{situation{"a worker has joined after the backup", NodeMissing, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active"}, Server: s.Endpoint.URL, CA: s.CA()})
-		}}, "restart", ""},
+		}}, "apply", ""},
+		{situation{"a damaged member is marked for maintenance by hand", EtcdDamaged, func(s healthy) {
+			s.damage(0)
+			s.object("cp2").DrainedBy = "anna"
+		}}, "eject", ""},
 		{situation{"a worker without a Node uses a previous address", NodeNotReady, func(s healthy) {
 			s.addWorkerWithoutNode(Worker{Host: Host{Service: "active", Bypasses: true}, Server: "https://old", CA: s.CA()})
 		}}, "apply", ""},

@@ -123,21 +123,3 @@ func (d *diagnosis) upgradeRows() []Row {
 }
 
 func (d *diagnosis) controllerRows() []Row { return []Row{d.apiServerRow(), Etcd(d.Etcd)} }
-
-// checkAgents checks konnectivity's agents. They need a Node, the load balancer, and all controllers.
-func (d *diagnosis) checkAgents() {
-	if len(d.findings.Of(Problem)) > 0 {
-		return
-	}
-	pods := d.Selection.kubectl("-n", "kube-system", "get", "pods", "-l", "k8s-app=konnectivity-agent")
-	for _, c := range d.unexplained() {
-		if c.Konnectivity == nil {
-			continue
-		}
-		d.findings.add(finding(NoAgents, Problem, c.Name, "no konnectivity agent is connected to "+theHosts).
-			detail("So kubectl logs, kubectl exec and webhooks fail.").
-			fix(byHand("Check that the agents' pods run, and that they can reach port 8132 of the load balancer."),
-				byHand("Without a load balancer, they need nodeLocalLoadBalancing to reach every controller.")).
-			otherwise(run("To see the pods", pods...)))
-	}
-}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 )
 
@@ -26,7 +27,7 @@ func (d *diagnosis) checkControllers() {
 	causes := []cause{
 		d.unfinishedRestore, d.upgrading, d.inMaintenance, d.unreachable, d.otherCluster, d.failedDisk,
 		d.unfinishedRecovery, d.moved, d.notMember, d.missingKey, d.expired, d.unfinishedCommand, d.invalidConfig,
-		d.notRunning, d.failedEtcd, d.failedAPIServer,
+		d.expiredOwnKubelet, d.missingFile, d.notRunning, d.failedEtcd, d.failedAPIServer, d.failedKubelet,
 	}
 	for _, c := range d.Controllers {
 		for _, applies := range causes {
@@ -129,6 +130,27 @@ func (d *diagnosis) replace(purpose string, c Controller) []Action {
 	return []Action{d.command(purpose, "eject", args...), d.join("", c)}
 }
 
+// rebuild returns the actions that give a controller a new etcd member. If possible, the host keeps everything else.
+func (d *diagnosis) rebuild(purpose string, c Controller) []Action {
+	if d.CanRebuild(c) {
+		return []Action{d.command(purpose, "apply")}
+	}
+	return d.replace(purpose, c)
+}
+
+// CanRebuild reports whether ha apply can replace the etcd member of a controller whose data is damaged or missing. All
+// other members have to be healthy, and no other command may have unfinished work.
+func (s *Snapshot) CanRebuild(c Controller) bool {
+	member, isMember := etcd.ByAddress(s.Etcd.Members, c.Address)
+	isBusy := func(other Controller) bool {
+		mark, _ := s.MemberMark(other)
+		return mark != "" || other.Unfinished.Command() != "" || other.ID != c.ID && other.SSH != nil
+	}
+	return isMember && !member.Idle() && c.Listed && !c.Leaving && c.Installed() && c.MemberID == 0 && s.Identity().HasCA(c.CA) &&
+		s.Identity().Controller(c).Ownership == Ours && etcd.CanRemove(s.Etcd, member.ID) == nil &&
+		!slices.ContainsFunc(s.Controllers, isBusy)
+}
+
 // join returns the action that adds a controller. With a cluster file, it's the same for all controllers.
 func (d *diagnosis) join(purpose string, c Controller) Action {
 	if d.Selection.File != "" && c.Listed {
@@ -151,6 +173,25 @@ func (*diagnosis) failedDisk(c Controller) *Finding {
 		return nil
 	}
 	return new(diskFinding(c.Host, k0s.ControllerService))
+}
+
+func (d *diagnosis) missingFile(c Controller) *Finding {
+	if len(c.Checkup.Missing) == 0 {
+		return nil
+	}
+	return new(d.missingFiles(c.Host))
+}
+
+func (d *diagnosis) failedKubelet(c Controller) *Finding {
+	switch {
+	case !d.kubeletsCanReport() || d.busy():
+	case c.Renamed != "" && !d.node(c.Kubelet.Node).Ready:
+		d.explain(c.Kubelet.Node)
+		return new(renamed(c.Host, Problem))
+	case d.ControllerLacksNode(c):
+		return new(d.missingNode(c.Host))
+	}
+	return nil
 }
 
 // moved finds a controller whose address isn't the one that etcd has for it.
@@ -235,10 +276,11 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	case !responds && c.API == nil: // an API server is only ready with its etcd, so a restart could cost the quorum
 		f = finding(EtcdDown, Unknown, c.Name, "etcd seems to work on "+theHosts+", but didn't respond").detail(f.Detail)
 		return new(f.fix(byHand("Try again. For a slow host, raise --request-timeout.")))
+	case !responds && damagedData.MatchString(c.LastError):
+		f = finding(EtcdDamaged, Problem, c.Name, "etcd's data is damaged on "+theHosts+"%s", d.quorumLoss()).detail(f.Detail)
+		return new(f.fix(d.rebuild("To get a new copy from the others", c)...))
 	case d.differs(c):
 		return new(f.fix(d.restoreSettings()).otherwise(d.replace("If that doesn't help", c)...))
-	case damagedData.MatchString(c.LastError):
-		return new(f.fix(d.replace("To replace its damaged data", c)...))
 	}
 	return new(f.fix(c.serviceAction("Solve the cause. To restart k0s", "restart", k0s.ControllerService)).
 		otherwise(d.replace("If its data is damaged", c)...))

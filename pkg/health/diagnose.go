@@ -31,7 +31,7 @@ func Diagnose(s *Snapshot) Diagnosis {
 			rows = append(rows, row)
 		}
 	}
-	d.checkAgents()
+	d.checkNodeServices()
 	d.checkUnknown()
 	switch {
 	case len(d.findings.With(RestoreUnfinished)) > 0: // the objects are still the backup's, and may be about another cluster

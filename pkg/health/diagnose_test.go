@@ -86,6 +86,26 @@ func (s healthy) failEtcd(indexes ...int) {
 	}
 }
 
+func (s healthy) damage(i int) {
+	s.failEtcd(i)
+	s.Controllers[i].LastError = "invalid database"
+}
+
+// addReadyWorker adds a worker that works, and returns it with its Node.
+func (s healthy) addReadyWorker() (*Worker, *kube.Node) {
+	s.addWorker(kube.Node{Ready: true}, Host{Service: "active", Kubelet: kube.NodeCertificate{Node: "w1", Expires: s.Now().Add(day)}})
+	s.Workers[0].CA = s.CA()
+	return &s.Workers[0], &s.Objects.Nodes[0]
+}
+
+// onWorker returns a change to a worker that works.
+func onWorker(change func(healthy, *Worker, *kube.Node)) func(healthy) {
+	return func(s healthy) {
+		w, n := s.addReadyWorker()
+		change(s, w, n)
+	}
+}
+
 func (s healthy) loseQuorum() {
 	s.eachView(func(v *etcd.View) { v.Status.Leader, v.ReadErr = 0, errors.New("it has no leader") })
 	for i := range s.Controllers {
@@ -349,7 +369,9 @@ func situations() []situation {
 			s.Etcd = etcd.State{}
 			s.Controllers[0].MemberID, s.Controllers[1].MemberID, s.Controllers[2].MemberID = 0, 0, 0
 		}},
-		{"etcd's data is damaged", EtcdDown, func(s healthy) { s.failEtcd(0); s.Controllers[0].LastError = "invalid database" }},
+		{"etcd's data is damaged", EtcdDamaged, func(s healthy) { s.damage(0) }},
+		{"the data of two members is damaged", EtcdDamaged, func(s healthy) { s.damage(0); s.damage(1) }},
+		{"etcd's data was deleted", DataLost, func(s healthy) { s.stop(1); s.Controllers[1].EtcdData = false }},
 		{"a firewall blocks all members", EtcdIsolated, healthy.loseQuorum},
 		{"members disagree", EtcdDisagrees, func(s healthy) { s.eachView(func(v *etcd.View) { v.Status.Leader = v.Status.ID }) }},
 		{"separate control planes", EtcdSplit, func(s healthy) { s.eachView(func(v *etcd.View) { v.Status.Cluster = v.Status.ID }) }},
@@ -374,7 +396,7 @@ func situations() []situation {
 			}
 		}},
 		{"no controller manager leads", ComponentDown, func(s healthy) { s.Objects.Leaders["kube-controller-manager"] = s.Now().Add(-time.Hour) }},
-		{"no agent is connected", NoAgents, func(s healthy) { s.Controllers[0].Konnectivity = refused }},
+		{"no agent is connected", NoAgents, func(s healthy) { s.Controllers[0].Kubelets.NoAgent = true }},
 		{"different versions", VersionsDiffer, func(s healthy) { s.Settings.Versions[0] = "v1.35.0+k0s.0" }},
 		{"the file was changed", SettingsDiffer, func(s healthy) { s.differ(0) }},
 		{"the file has an older k0s", SettingsDiffer, func(s healthy) { s.differ(0); s.Settings.Newer = "v1.36.3+k0s.2" }},
@@ -385,7 +407,7 @@ func situations() []situation {
 			s.addSyncer("error", 0)
 		}},
 		{"HAProxy is stopped", HAProxyStopped, func(s healthy) {
-			s.balancer().Running, s.Endpoint.Reach, s.Controllers[0].Konnectivity = false, refused, refused
+			s.balancer().Running, s.Endpoint.Reach, s.Controllers[0].Kubelets.NoAgent = false, refused, true
 			s.Endpoint.VirtualAddress = &VirtualAddress{Address: "192.0.2.100"}
 		}},
 		{"HAProxy lacks a server", HAProxyOutdated, func(s healthy) {
@@ -407,6 +429,18 @@ func situations() []situation {
 		{"an external load balancer lacks a port", NotForwarded, func(s healthy) { s.forwarding(8132, 0, 1, 2) }},
 		{"an external load balancer lacks a server", NotForwarded, func(s healthy) { s.forwarding(9443, 1) }},
 		{"an external load balancer prefers idle API servers", "", func(s healthy) { s.forwarding(6443, 0, 2) }},
+		{"HAProxy is disabled", ServiceDisabled, func(s healthy) { s.balancer().NotAtBoot = []string{"haproxy"} }},
+		{"haproxy.cfg has a typo", HAProxyInvalid, func(s healthy) {
+			s.balancer().Invalid = &Cause{Kind: Failed, Text: "parsing [/etc/haproxy/haproxy.cfg:7] : unknown keyword 'defualts'"}
+			s.addSyncer("error", 0)
+		}},
+		{"haproxy.cfg lacks a server", HAProxyOutdated, func(s healthy) {
+			s.balancer().Setup = &BalancerSetup{Block: &ManagedBlock{Servers: []netip.Addr{s.Controllers[0].Address, s.Controllers[1].Address}}}
+		}},
+		{"the load balancer's disk is full", DiskFull, func(s healthy) { s.balancer().Disk = &k0s.Disk{Path: "/var/lib"} }},
+		{"kubectl uses a proxy", OnlyThroughSSH, func(s healthy) { s.Endpoint.Detour = &Detour{Via: "lb1", Text: "Forbidden", Proxy: "proxy:3128"} }},
+		{"this machine needs a bastion", OnlyThroughSSH, func(s healthy) { s.Endpoint.Detour = &Detour{Via: "lb1", Text: "no route to host"} }},
+		{"the kubeconfig has a tunnel", "", func(s healthy) { s.Endpoint.Detour = &Detour{Via: "lb1", Unneeded: true} }},
 		{"a firewall blocks this machine", APIUnreachable, func(s healthy) { s.Endpoint.Reach = refused }},
 
 		{"a worker is off", HostDown, func(s healthy) { s.addWorker(kube.Node{}, Host{SSH: refused}) }},
@@ -419,6 +453,46 @@ func situations() []situation {
 			s.Controllers[0].Node, s.Objects.Nodes = "first", []kube.Node{{Name: "first", ControlPlane: true}}
 		}},
 		{"no network plugin", NoNetworkPlugin, func(s healthy) { s.addWorker(kube.Node{NoNetwork: true}, Host{Service: "active"}) }},
+		{"a worker's Node was deleted", NodeMissing, onWorker(func(s healthy, w *Worker, _ *kube.Node) { w.Node, s.Objects.Nodes = "", nil })},
+		{"a controller's Node was deleted", NodeMissing, func(s healthy) {
+			s.Controllers[0].Node, s.Controllers[0].Kubelet = "cp1", kube.NodeCertificate{Node: "cp1", Expires: s.Now().Add(day)}
+		}},
+		{"a worker's certificate has expired", KubeletExpired, onWorker(func(s healthy, w *Worker, n *kube.Node) {
+			w.Kubelet.Expires, w.Service, n.Ready = s.Now().Add(-40*day), "activating", false
+		})},
+		{"a controller's kubelet has an expired certificate", KubeletExpired, func(s healthy) {
+			s.failEtcd(0)
+			s.Controllers[0].Kubelet = kube.NodeCertificate{Node: "cp1", Expires: s.Now().Add(-40 * day)}
+		}},
+		{"a firewall blocks a kubelet", KubeletUnreachable, onWorker(func(s healthy, _ *Worker, _ *kube.Node) {
+			s.Controllers[0].Kubelets = Probes{Passed: 1, Failed: []Probe{{"w1", "no response within 5s"}}}
+		})},
+		{"a kubelet has no serving certificate", KubeletUnreachable, onWorker(func(s healthy, _ *Worker, _ *kube.Node) {
+			s.Controllers[0].Kubelets.Failed = []Probe{{"w1", "remote error: tls: internal error"}}
+		})},
+		{"a new kubelet has no serving certificate yet", "", onWorker(func(s healthy, _ *Worker, n *kube.Node) {
+			n.Created, s.Controllers[0].Kubelets.Failed = s.Now(), []Probe{{"w1", "remote error: tls: internal error"}}
+		})},
+		{"a Node has DiskPressure", NodePressure, onWorker(func(_ healthy, _ *Worker, n *kube.Node) { n.Pressure = []string{"DiskPressure"} })},
+		{"a webhook has refused the uncordon", NodeCordoned, onWorker(func(_ healthy, _ *Worker, n *kube.Node) { n.CordonedByUs = true })},
+		{"a worker's dataDir is full", DiskFull, onWorker(func(_ healthy, w *Worker, n *kube.Node) {
+			w.Disk, w.Checkup.Disks, n.Pressure = &k0s.Disk{Path: "/var/lib", Free: 9e9}, []k0s.Disk{{Path: "/srv/k0s"}}, []string{"DiskPressure"}
+		})},
+		{"a worker was renamed", HostnameChanged, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.Renamed = "other" })},
+		{"a renamed controller has restarted", HostnameChanged, func(s healthy) {
+			c := &s.Controllers[0]
+			c.Node, c.Renamed, c.Kubelet = "other", "other", kube.NodeCertificate{Node: "cp1", Expires: s.Now().Add(day)}
+			s.Objects.Nodes = []kube.Node{{Name: "cp1", ControlPlane: true}}
+		}},
+		{"kubelet.conf was deleted", FileMissing, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.Server, w.CA = "", "" })},
+		{"an audit policy was deleted", FileMissing, func(s healthy) { s.Controllers[1].Checkup.Missing = []string{"/etc/k0s/audit.yaml"} }},
+		{"etcd's data is on a tmpfs", DataInMemory, func(s healthy) { s.Controllers[1].Disk.InMemory = true }},
+		{"CoreDNS crashes", SystemPodDown, onWorker(func(s healthy, _ *Worker, _ *kube.Node) {
+			s.Objects.FailingPods = []kube.SystemPod{{Name: "coredns-1", Node: "w1", Problem: "coredns-1 on w1:\nloop", Since: s.Now(), Crashing: true}}
+		})},
+		{"CoreDNS is starting", "", onWorker(func(s healthy, _ *Worker, _ *kube.Node) {
+			s.Objects.FailingPods = []kube.SystemPod{{Name: "coredns-1", Node: "w1", Problem: "starting", Since: s.Now()}}
+		})},
 		{"the syncer runs", "", func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Second) }},
 		{"the syncer was only enabled in the file", SyncerDown, func(s healthy) { s.Settings.Syncer = true }},
 		{"the syncer has stopped", SyncerDown, func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Hour) }},

@@ -28,6 +28,10 @@ const (
 	K0sStopped        ID = "k0s-stopped"
 	K0sStarting       ID = "k0s-starting"
 	K0sDisabled       ID = "k0s-disabled"
+	ServiceDisabled   ID = "service-disabled"
+	FileMissing       ID = "file-missing"
+	DataInMemory      ID = "data-in-memory"
+	HostnameChanged   ID = "hostname-changed"
 	CommandRunning    ID = "command-running"
 	Interrupted       ID = "command-interrupted"
 	RestoreUnfinished ID = "restore-unfinished"
@@ -43,6 +47,7 @@ const (
 	CAExpired           ID = "ca-expired"
 	CAExpiring          ID = "ca-expiring"
 	CAKeyMissing        ID = "ca-key-missing"
+	KubeletExpired      ID = "kubelet-certificate-expired"
 	KubeconfigExpired   ID = "kubeconfig-expired"
 	KubeconfigExpiring  ID = "kubeconfig-expiring"
 )
@@ -56,6 +61,7 @@ const (
 	MemberUnlisted  ID = "member-unlisted"
 	MemberUnstarted ID = "member-unstarted"
 	EtcdDown        ID = "etcd-down"
+	EtcdDamaged     ID = "etcd-damaged"
 	EtcdIsolated    ID = "etcd-isolated"
 	EtcdDisagrees   ID = "etcd-disagrees"
 	EtcdSplit       ID = "etcd-split"
@@ -79,6 +85,7 @@ const (
 const (
 	BalancerDown      ID = "load-balancer-down"
 	HAProxyStopped    ID = "haproxy-stopped"
+	HAProxyInvalid    ID = "haproxy-config-invalid"
 	HAProxyOutdated   ID = "haproxy-outdated"
 	CheckCertificate  ID = "health-check-certificate"
 	BackendDrained    ID = "backend-drained"
@@ -87,13 +94,23 @@ const (
 	AddressDuplicate  ID = "virtual-address-duplicate"
 	NotForwarded      ID = "not-forwarded"
 	APIUnreachable    ID = "api-unreachable"
+	OnlyThroughSSH    ID = "api-only-through-ssh"
+)
+
+// Findings about Nodes.
+const (
+	NodeNotReady       ID = "node-not-ready"
+	NodeMissing        ID = "node-missing"
+	NodePressure       ID = "node-pressure"
+	NodeCordoned       ID = "node-cordoned"
+	KubeletUnreachable ID = "kubelet-unreachable"
+	VersionSkew        ID = "version-skew"
+	NoNetworkPlugin    ID = "no-network-plugin"
+	SystemPodDown      ID = "system-pod-down"
 )
 
 // Other findings.
 const (
-	NodeNotReady    ID = "node-not-ready"
-	VersionSkew     ID = "version-skew"
-	NoNetworkPlugin ID = "no-network-plugin"
 	SyncerDown      ID = "syncer-down"
 	SyncerFailing   ID = "syncer-failing"
 	BackupMissing   ID = "backup-missing"

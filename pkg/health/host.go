@@ -21,8 +21,8 @@ const (
 func (d *diagnosis) checkHosts() {
 	d.findings.add(CheckClocks(d.Hosts())...)
 	for _, h := range d.Hosts() {
-		if h.Disk != nil && h.Disk.Free < lowDiskSpace && !diskFailed(h) {
-			f := finding(DiskFull, Warning, h.Name, "less than 1 GB is free for %s on "+theHosts, h.Disk.Path)
+		if disk := worstDisk(h); disk != nil && disk.Free < lowDiskSpace && !diskFailed(h) {
+			f := finding(DiskFull, Warning, h.Name, "less than 1 GB is free for %s on "+theHosts, disk.Path)
 			d.findings.add(f.fix(byHand("Delete files that you don't need, or make the disk larger.")))
 		}
 	}
@@ -53,18 +53,25 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case h.Service == "":
 		return finding(NotJoined, Warning, h.Name, "there's no worker on "+theHosts+" yet").
 			fix(d.command("To add it", "apply")), !d.isNew()
+	case d.KubeletExpired(h) && !h.Leaving:
+		return d.expiredKubelet(h), true
+	case len(h.Checkup.Missing) > 0:
+		return d.missingFiles(h), true
 	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
 	case !w.Joined() && (d.lacksNode(h) || d.nodeIsDown(h.Node)) && d.kubeletsCanReport() && !d.busy():
 		return finding(JoinUnfinished, Problem, h.Name, "the worker %s hasn't finished joining", h.Name).
 			fix(d.command("To finish that", "join", h.Target)), true
+	case !w.Joined() && d.node(h.Node).Ready && !d.busy():
+		return finding(FileMissing, Problem, h.Name, "k0s can't start again on "+theHosts+", because kubelet.conf is missing").
+			fix(d.command("To join it again", "apply")), true
+	case h.Renamed != "" && !d.node(h.Node).Ready && d.kubeletsCanReport():
+		return renamed(h, Problem), true
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
 		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
 			fix(d.command("To change that", "apply")), true
-	case w.Joined() && id.HasCA(w.CA) && d.lacksNode(h) && d.kubeletsCanReport() && !d.busy():
-		return finding(NodeNotReady, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
-			detail("A kubelet only registers when it starts, and a restore deletes Nodes that are newer than the backup.").
-			fix(h.serviceAction("To register it again", "restart", k0s.WorkerService)), true
+	case d.WorkerLacksNode(w) && d.kubeletsCanReport() && !d.busy():
+		return d.missingNode(h), true
 	}
 	return Finding{}, false
 }
@@ -93,20 +100,51 @@ func stopped(h Host, service string) Finding {
 		fix(h.serviceAction("To start it", "start", service))
 }
 
-func diskFailed(h Host) bool {
-	return h.Disk != nil && (h.Disk.ReadOnly || h.Disk.NoInodes || h.Disk.Free < noDiskSpace)
+func (d *diagnosis) missingFiles(h Host) Finding {
+	return finding(FileMissing, Problem, h.Name, "k0s can't start again on "+theHosts+" without %s", List(h.Checkup.Missing)).
+		fix(byHand("Copy what's missing from another host. Don't reboot before that.")).
+		otherwise(d.command("If the cluster file provides it", "apply"))
+}
+
+// disksOf returns the disks that a host's services write to. Several of them can be the same.
+func disksOf(h Host) []k0s.Disk {
+	if h.Disk == nil {
+		return h.Checkup.Disks
+	}
+	return append([]k0s.Disk{*h.Disk}, h.Checkup.Disks...)
+}
+
+func hasFailed(disk k0s.Disk) bool { return disk.ReadOnly || disk.NoInodes || disk.Free < noDiskSpace }
+
+func diskFailed(h Host) bool { return slices.ContainsFunc(disksOf(h), hasFailed) }
+
+// worstDisk returns the first disk that has failed, or else the first one that's almost full, or else the first one. It's
+// nil if none is known.
+func worstDisk(h Host) *k0s.Disk {
+	disks := disksOf(h)
+	for _, isWorst := range []func(k0s.Disk) bool{
+		hasFailed, func(disk k0s.Disk) bool { return disk.Free < lowDiskSpace }, func(k0s.Disk) bool { return true },
+	} {
+		if i := slices.IndexFunc(disks, isWorst); i >= 0 {
+			return &disks[i]
+		}
+	}
+	return nil
 }
 
 func diskFinding(h Host, service string) Finding {
-	state, repair := "is full", "Delete files that you don't need, or make the disk larger. Don't delete etcd's files."
+	state, repair, disk := "is full", "Delete files that you don't need, or make the disk larger.", worstDisk(h)
+	if service == k0s.ControllerService {
+		repair += " Don't delete etcd's files."
+	}
 	switch {
-	case h.Disk.ReadOnly:
+	case disk.ReadOnly:
 		state, repair = "is read-only", "Check the disk with dmesg and fsck, and mount it again."
-	case h.Disk.NoInodes:
+	case disk.NoInodes:
 		state = "has no free inodes"
 	}
-	return finding(DiskFull, Problem, h.Name, "the disk for %s %s on "+theHosts, h.Disk.Path, state).
-		fix(byHand("%s", repair)).otherwise(h.serviceAction("If k0s doesn't recover by itself", "restart", service))
+	return finding(DiskFull, Problem, h.Name, "the disk for %s %s on "+theHosts, disk.Path, state).
+		fix(byHand("%s", repair)).otherwise(h.serviceAction("If it doesn't recover by itself", "restart", service))
 }
 
 // serviceAction returns the action that starts, restarts or enables a service.
@@ -168,8 +206,8 @@ func (d *diagnosis) hostRows() []Row {
 	}
 	var free []int64
 	for _, h := range known {
-		if h.Disk != nil {
-			free = append(free, h.Disk.Free)
+		for _, disk := range disksOf(h) {
+			free = append(free, disk.Free)
 		}
 		row.Degraded = row.Degraded || diskFailed(h)
 	}
@@ -186,6 +224,9 @@ func (d *diagnosis) checkRisks() {
 		if c.Disabled {
 			d.findings.add(NotEnabled(c.Host, k0s.ControllerService))
 		}
+		if d.Route.OnControllers && slices.Contains(c.NotAtBoot, "keepalived") {
+			d.findings.add(NotEnabled(c.Host, "keepalived"))
+		}
 	}
 	for _, h := range d.Workers {
 		if h.Disabled && !d.isExplained(h.Name) {
@@ -193,18 +234,37 @@ func (d *diagnosis) checkRisks() {
 		}
 	}
 	for _, h := range d.Hosts() {
-		if h.NeedsReboot && !d.isExplained(h.Name) {
-			d.findings.add(finding(RebootNeeded, Warning, h.Name, "updates are waiting for a reboot on "+theHosts).
-				fix(d.command("To reboot one host after the other", "reboot", "--if-needed")))
+		if !d.isExplained(h.Name) {
+			d.checkNextBoot(h)
 		}
 	}
 	d.checkZones()
 	d.checkPerformance()
 }
 
+// checkNextBoot warns of what a reboot changes on any host.
+func (d *diagnosis) checkNextBoot(h Host) {
+	if h.NeedsReboot {
+		d.findings.add(finding(RebootNeeded, Warning, h.Name, "updates are waiting for a reboot on "+theHosts).
+			fix(d.command("To reboot one host after the other", "reboot", "--if-needed")))
+	}
+	if h.Renamed != "" {
+		d.findings.add(renamed(h, Warning))
+	}
+	disks := disksOf(h)
+	if i := slices.IndexFunc(disks, func(disk k0s.Disk) bool { return disk.InMemory }); i >= 0 {
+		d.findings.add(finding(DataInMemory, Warning, h.Name, "a reboot deletes %s on "+theHosts, disks[i].Path).
+			fix(byHand("It's on a tmpfs. Move it to a disk while k0s is stopped.")))
+	}
+}
+
 // NotEnabled returns the finding for a service that doesn't start at boot.
 func NotEnabled(h Host, service string) Finding {
-	return finding(K0sDisabled, Warning, h.Name, "%s doesn't start at boot on "+theHosts, service).
+	id := ServiceDisabled
+	if service == k0s.ControllerService || service == k0s.WorkerService {
+		id = K0sDisabled
+	}
+	return finding(id, Warning, h.Name, "%s doesn't start at boot on "+theHosts, service).
 		fix(h.serviceAction("To change that", "enable", service))
 }
 

@@ -21,6 +21,8 @@ type LoadBalancer struct {
 	Expires  time.Time             `json:",omitzero"` // end of the health checks' client certificate
 	// KeepalivedStopped says that the host should run keepalived for the virtual address, but doesn't.
 	KeepalivedStopped bool `json:",omitempty"`
+	// Invalid says why HAProxy rejects the configuration that it would load now. It's only observed for ha status.
+	Invalid *Cause `json:",omitempty"`
 	// Setup is nil if the host couldn't be inspected.
 	Setup *BalancerSetup `json:",omitempty"`
 
@@ -76,7 +78,23 @@ func (d *diagnosis) endpointRows() []Row {
 			fix(byHand("Check the load balancer, and the firewalls between it and this machine.")).
 			otherwise(e.VirtualAddress.resetRemoved()...))
 	}
+	if e.Detour != nil && !e.Detour.Unneeded && !explained && !expired {
+		rows[0].add(onlyThroughSSH(e.URL, *e.Detour))
+	}
 	return rows
+}
+
+// onlyThroughSSH is only a warning without a proxy, because the user may know that kubectl needs a VPN or a bastion.
+func onlyThroughSSH(url string, detour Detour) Finding {
+	f := finding(OnlyThroughSSH, Warning, "", "this machine only reaches the API at %s through SSH to %s, so kubectl fails",
+		url, detour.Via)
+	if detour.Proxy == "" {
+		return f.detail(detour.Text).fix(byHand("Check the routes and firewalls between this machine and the load balancer."))
+	}
+	host, _ := kube.ServerHost(url)
+	f.Severity = Problem
+	return f.detail(fmt.Sprintf("HTTPS_PROXY sends its requests to %s: %s", detour.Proxy, detour.Text)).
+		fix(byHand("Add %s to NO_PROXY in your shell.", host))
 }
 
 func withoutFindings(rows []Row) []Row {
@@ -88,7 +106,13 @@ func withoutFindings(rows []Row) []Row {
 
 // balancerRow doesn't blame HAProxy for the servers of controllers that have a finding of their own.
 func (d *diagnosis) balancerRow() Row {
-	row := LoadBalancers(d.Endpoint.Balancers, d.expectedServers(), d.Now(), d.Selection)
+	servers := d.expectedServers()
+	row := LoadBalancers(d.Endpoint.Balancers, servers, d.Now(), d.Selection)
+	for _, b := range d.Endpoint.Balancers {
+		if b.SSH == nil && len(row.Findings.About(b.Name).Of(Problem)) == 0 {
+			row.add(d.checkNextStart(b, servers)...)
+		}
+	}
 	if d.Endpoint.Reach == nil { // otherwise, clients need the load balancer that's out of service
 		row.Findings = d.withoutExplained(row.Findings)
 	}
@@ -109,6 +133,23 @@ func (d *diagnosis) balancerRow() Row {
 		}
 	}
 	return row
+}
+
+// checkNextStart finds the reasons why a load balancer that works now wouldn't do so after a reboot.
+func (d *diagnosis) checkNextStart(b LoadBalancer, servers []haproxy.BackendServer) (findings Findings) {
+	for _, service := range b.NotAtBoot {
+		findings.add(NotEnabled(b.Host, service))
+	}
+	if diskFailed(b.Host) {
+		findings.add(diskFinding(b.Host, "haproxy"))
+	}
+	for _, s := range servers {
+		if s.Active && b.Setup != nil && b.Setup.Block != nil && !slices.Contains(b.Setup.Block.Servers, s.Address) {
+			findings.add(finding(HAProxyOutdated, Problem, b.Name, "HAProxy loses a backend server at its next start on "+theHosts).
+				detail(fmt.Sprintf("The file on %s has no server for %s.", b.Name, s.Name)).fix(d.command("To repair it", "apply")))
+		}
+	}
+	return findings
 }
 
 // expectedServers returns a server for each member. It's active if nothing explains why it would receive no traffic.
@@ -175,6 +216,13 @@ func (b LoadBalancer) check(controllers []haproxy.BackendServer, now time.Time, 
 		return Findings{sshFailed(b.Host)}
 	case b.Service == "absent":
 		return Findings{finding(HAProxyStopped, Problem, b.Name, "HAProxy isn't installed on "+theHosts).fix(repair)}
+	case b.Invalid != nil && (b.Running || b.Setup != nil && b.Setup.Block != nil): // otherwise, ha apply writes the file
+		f := finding(HAProxyInvalid, Problem, b.Name, "HAProxy can't reload or start on "+theHosts+", because it rejects "+
+			"its configuration").detail(b.Invalid.Text).fix(byHand("Correct that line."))
+		if !b.Running {
+			f.Fix = append(f.Fix, b.serviceAction("", "start", "haproxy"))
+		}
+		return Findings{f.otherwise(run("If it's in kubectl-ha's block", repair.Command...))}
 	case !b.Running:
 		return Findings{finding(HAProxyStopped, Problem, b.Name, "HAProxy isn't running on "+theHosts).
 			fix(b.serviceAction("To start it", "start", "haproxy")).

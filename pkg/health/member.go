@@ -66,7 +66,7 @@ func (d *diagnosis) notMember(c Controller) *Finding {
 	case c.LostData(d.Etcd):
 		f := finding(DataLost, Problem, c.Name, "etcd's data is missing on "+theHosts+"%s", d.quorumLoss())
 		return new(f.detail("If it's on another disk, mount that, or correct dataDir.").
-			fix(d.replace("To add it again", c)...))
+			fix(d.rebuild("To add it again", c)...))
 	case c.EtcdData && !d.Etcd.HasQuorum(): // the member list may be outdated, and no join can finish
 		return nil
 	case found && member.Idle(), joining && (!voter || c.API != nil || !c.Listed):

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -33,7 +32,7 @@ func (d *diagnosis) nodeRows() []Row {
 	if d.Objects == nil {
 		return nil
 	}
-	row := Nodes(d.Objects.Nodes, d.Selection)
+	row := Nodes(slices.Concat(d.Objects.Nodes, d.missingNodes()), d.Selection)
 	if d.Objects.Unknown != nil && len(d.Objects.Nodes) == 0 {
 		row.Summary = UnknownSummary
 	}
@@ -48,7 +47,9 @@ func (d *diagnosis) nodeRows() []Row {
 	}
 	for _, n := range d.Objects.Nodes {
 		switch {
-		case n.Ready || d.isExplained(n.Name):
+		case d.isExplained(n.Name):
+		case n.Ready:
+			row.add(d.checkReadyNode(n)...)
 		case n.ControlPlane && !d.isControllerNode(n.Name):
 			row.add(finding(StaleObject, Problem, n.Name, "the Node %s belongs to a controller that was removed", n.Name).
 				fix(run("To delete it", d.Selection.kubectl("delete", "node", n.Name)...)))
@@ -60,6 +61,32 @@ func (d *diagnosis) nodeRows() []Row {
 		}
 	}
 	return []Row{row}
+}
+
+// missingNodes returns a Node that isn't ready for each kubelet that has none.
+func (d *diagnosis) missingNodes() (nodes []kube.Node) {
+	for _, f := range d.findings.With(NodeMissing) {
+		nodes = append(nodes, make([]kube.Node, len(f.Hosts))...)
+	}
+	return nodes
+}
+
+// checkReadyNode finds the reasons why a ready Node accepts no pods.
+func (d *diagnosis) checkReadyNode(n kube.Node) (findings Findings) {
+	for _, condition := range n.Pressure {
+		f := finding(NodePressure, Problem, n.Name, "the condition %s keeps pods away from "+theHosts, condition)
+		findings.add(f.fix(byHand("%s", map[string]string{
+			"DiskPressure":       "Delete files that you don't need, or make the disk larger. The condition ends five minutes later.",
+			"MemoryPressure":     "Move pods elsewhere, limit their memory, or add more.",
+			"PIDPressure":        "Find the pod or service that starts too many processes.",
+			"NetworkUnavailable": "Check the pod of the network plugin there.",
+		}[condition])).otherwise(run("To see the details", d.Selection.kubectl("describe", "node", n.Name)...)))
+	}
+	if n.CordonedByUs && !d.busy() && len(d.findings.With(Interrupted, Maintenance, NotRemoved)) == 0 {
+		findings.add(finding(NodeCordoned, Warning, n.Name, "a command has left the Node %s cordoned", n.Name).
+			fix(d.command("To let it run pods again", "maintenance", "end", n.Name)))
+	}
+	return findings
 }
 
 // isUnlisted reports whether a Node that's down belongs to no host in the cluster file.
@@ -98,10 +125,8 @@ func notReady(n kube.Node, selection Selection) Finding {
 			fix(byHand("Install one, such as Cilium.")).
 			otherwise(run("To see the pods of k0s's own one", selection.kubectl("-n", "kube-system", "get", "pods")...))
 	}
-	// A kubelet writes this text. With lines of its own, it could look like a fix.
-	problem := strings.Join(strings.Fields(n.Problem), " ")
 	return finding(NodeNotReady, Problem, n.Name, "the Node isn't ready on "+theHosts).
-		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(problem, "its kubelet hasn't reported yet"))).
+		detail(fmt.Sprintf("%s: %s", n.Name, cmp.Or(oneLine(n.Problem), "its kubelet hasn't reported yet"))).
 		fix(byHand("Check that k0s runs there, and that the host can reach the API."))
 }
 

@@ -28,7 +28,8 @@ func Obstacles(s *Snapshot, command string) Findings {
 	}
 	// Without a quorum, everything that has caused that is in the way.
 	if !s.Etcd.HasQuorum() {
-		ids = append(ids, HostDown, DiskFull, CertificateExpired, CAExpired, AddressChanged, DataLost, EtcdDown, EtcdIsolated)
+		ids = append(ids, HostDown, DiskFull, CertificateExpired, CAExpired, AddressChanged, DataLost, EtcdDown, EtcdDamaged,
+			EtcdIsolated)
 	}
 	if !s.Etcd.HasQuorum() && command != "init" { // it starts k0s
 		ids = append(ids, NoControlPlane, K0sStopped, Interrupted)

@@ -51,7 +51,8 @@ func (s *Snapshot) hasGaps() bool {
 // tryingControllers returns the voters on which k0s runs or restarts, and which have no lasting reason to fail.
 func tryingControllers(s *Snapshot) []Controller {
 	lasting := controllerFindings(s).With(
-		OtherCluster, DiskFull, AddressChanged, AddressWrong, CertificateExpired, CAExpired, ConfigInvalid)
+		OtherCluster, DiskFull, AddressChanged, AddressWrong, CertificateExpired, CAExpired, ConfigInvalid, EtcdDamaged,
+		KubeletExpired)
 	var trying []Controller
 	for _, c := range s.Controllers {
 		member, isMember := c.Member(s.Etcd.Members)

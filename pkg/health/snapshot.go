@@ -36,6 +36,7 @@ type Snapshot struct {
 type Options struct {
 	WorkerPercent     int    `json:",omitempty"` // of the workers may be interrupted at the same time; 0 for the default
 	MaxWorkers        int    `json:",omitempty"` // limits their number, unless it's 0
+	BatchSize         int    `json:",omitempty"` // replaces both, unless it's 0
 	Taint             string `json:",omitempty"` // for Nodes that are drained, as KEY=VALUE:EFFECT
 	TaintsControllers bool   `json:",omitempty"` // otherwise, only workers get it
 	HasManifests      bool   `json:",omitempty"`
@@ -90,6 +91,15 @@ type Host struct {
 	Folders          k0s.Folders   `json:",omitzero"` // in its entry
 	// Bypasses says that k0s has been set up there, but not with the address of the load balancer.
 	Bypasses bool `json:",omitempty"`
+
+	// NotAtBoot has haproxy and keepalived, if they run but don't start at boot.
+	NotAtBoot []string `json:",omitempty"`
+	// Kubelet is the client certificate of its kubelet. It's zero if there's none, or if that can't be read.
+	Kubelet kube.NodeCertificate `json:",omitzero"`
+	// Renamed is the name that its kubelet uses at its next start, if its certificate has another one.
+	Renamed string `json:",omitempty"`
+	// Checkup is only observed for ha status.
+	Checkup k0s.Checkup `json:",omitzero"`
 
 	Unfinished Unfinished `json:",omitzero"`
 	Drift      Drift      `json:",omitzero"`
@@ -162,7 +172,7 @@ type Controller struct {
 	RunningVersion string   `json:",omitempty"` // from `k0s status`; the binary may have been replaced since k0s started
 	StalePeers     bool     `json:",omitempty"` // its k0s.yaml or its running k0s has outdated unicast peers
 	API            *Cause   `json:",omitempty"` // why its API server isn't ready
-	Konnectivity   *Cause   `json:",omitempty"` // why its API server can't connect to Nodes
+	Kubelets       Probes   `json:",omitzero"`  // from its API server; only observed for ha status
 	Components     []string // that it should run, besides etcd and the API server
 	Missing        []string // those of them that don't run
 	Crashing       bool     // k0s or one of its components keeps ending
@@ -258,6 +268,8 @@ type Route struct {
 type Endpoint struct {
 	URL   string // of the API for clients; empty if they connect to a single controller
 	Reach *Cause `json:",omitempty"` // why the API doesn't respond there
+	// Detour is set if the API only responds there through SSH.
+	Detour *Detour `json:",omitempty"`
 	// Unicast says that k0s's own load balancing needs the addresses of all controllers in each k0s.yaml.
 	Unicast bool `json:",omitempty"`
 	// RestartEffect says what clients notice while one of several controllers restarts. It's empty if they just use the
@@ -269,6 +281,14 @@ type Endpoint struct {
 	Balancers      []LoadBalancer  `json:",omitempty"`
 	VirtualAddress *VirtualAddress `json:",omitempty"`
 	Forwarding     *Forwarding     `json:",omitempty"` // of a load balancer that the user manages
+}
+
+// Detour says why this machine has needed another host to reach the API.
+type Detour struct {
+	Via      string // that host
+	Text     string // the error without it
+	Proxy    string `json:",omitempty"` // from $HTTPS_PROXY, if that applies to the API
+	Unneeded bool   `json:",omitempty"` // the user's kubeconfig works anyway
 }
 
 // Objects is what the API knows about the control plane.
@@ -284,6 +304,7 @@ type Objects struct {
 	Releases      []k0s.Release        `json:",omitempty"`
 	Upgrade       *Upgrade             `json:",omitempty"`
 	Maintenance   kube.Maintenance     `json:",omitzero"`
+	FailingPods   []kube.SystemPod     `json:",omitempty"` // only observed for ha status
 	// Interrupted is a command that has ended without releasing its Lease, such as "join".
 	Interrupted string                   `json:",omitempty"`
 	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running

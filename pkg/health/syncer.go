@@ -61,7 +61,7 @@ func (d *diagnosis) syncerRows() []Row {
 
 // explainsSyncer reports whether the syncer only sees what another finding already says.
 func (d *diagnosis) explainsSyncer(s kube.SyncerStatus) bool {
-	if len(d.findings.With(BalancerDown, HAProxyStopped, BackendDown, CheckCertificate).Of(Problem)) > 0 {
+	if len(d.findings.With(BalancerDown, HAProxyStopped, HAProxyInvalid, BackendDown, CheckCertificate).Of(Problem)) > 0 {
 		return true
 	}
 	return s.Result == kube.SyncerUnchecked && len(d.explained) > 0 &&

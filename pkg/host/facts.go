@@ -51,7 +51,7 @@ type Facts struct {
 	Disabled   []string          // those of Services that don't start at boot
 	EtcdData   bool              // /var/lib/k0s/etcd/member exists
 
-	DiskFreeData int64 // free bytes in /var/lib/k0s, or where it will be
+	DiskFreeData *int64 // free bytes in /var/lib/k0s, or where it will be; nil if that's unknown
 }
 
 // HasFirewall reports whether firewalld or ufw filter the host's traffic.
@@ -311,10 +311,10 @@ func portOf(local string, base int) int {
 }
 
 // kilobytes converts kilobytes to bytes. If the text isn't a number, it returns 0.
-func kilobytes(s string) int64 {
+func kilobytes(s string) *int64 {
 	n, err := strconv.ParseInt(s, 10, 64)
 	if err != nil {
-		return 0
+		return nil
 	}
-	return n << 10
+	return new(n << 10)
 }

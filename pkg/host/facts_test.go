@@ -57,7 +57,7 @@ func TestFactsOfThisMachine(t *testing.T) {
 				t.Fatal(err)
 			}
 			hostname, err := os.Hostname()
-			if err != nil || facts.Hostname != hostname || facts.DiskFreeData == 0 {
+			if err != nil || facts.Hostname != hostname || facts.DiskFreeData == nil {
 				t.Errorf("got %+v (%v)", facts, err)
 			}
 			if facts.K0sVersion != "v1.36.3+k0s.2" || facts.K0sPath != filepath.Join(server.bin, "k0s") {

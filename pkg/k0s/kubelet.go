@@ -1,7 +1,6 @@
 package k0s
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,13 +32,53 @@ func (n *Instance) KubeletKubeconfig(ctx context.Context) ([]byte, error) {
 // credentialsPattern matches the path of the file with the kubelet's client certificate and key.
 var credentialsPattern = regexp.MustCompile(`(?m)^[ \t]*client-certificate:[ \t]+(/.*)$`)
 
-// KubeletCredentials returns the client certificate and key that a kubelet's kubeconfig names, in PEM.
-func (n *Instance) KubeletCredentials(ctx context.Context, kubeconfig []byte) ([]byte, error) {
+func credentialsFile(kubeconfig []byte) (string, error) {
 	match := credentialsPattern.FindSubmatch(kubeconfig)
 	if match == nil {
-		return nil, errors.New("reading the kubelet's kubeconfig: it has no client certificate")
+		return "", errors.New("reading the kubelet's kubeconfig: it has no client certificate")
 	}
-	return n.Conn.ReadFile(ctx, string(match[1]))
+	return string(match[1]), nil
+}
+
+// KubeletCredentials returns the client certificate and key that a kubelet's kubeconfig names, in PEM.
+func (n *Instance) KubeletCredentials(ctx context.Context, kubeconfig []byte) ([]byte, error) {
+	file, err := credentialsFile(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	return n.Conn.ReadFile(ctx, file)
+}
+
+// SetKubeletCredentials replaces the kubelet's client certificate and key. The kubelet reads them when it starts.
+func (n *Instance) SetKubeletCredentials(ctx context.Context, credentials []byte) error {
+	kubeconfig, err := n.KubeletKubeconfig(ctx)
+	if err != nil {
+		return err
+	}
+	file, err := credentialsFile(kubeconfig)
+	if err != nil {
+		return err
+	}
+	return n.Conn.WriteFile(ctx, file, credentials, 0o600)
+}
+
+// RestartKubelet terminates the kubelet, if it's running. k0s starts it again within seconds, and pods keep running.
+func (n *Instance) RestartKubelet(ctx context.Context) error {
+	if _, err := n.Conn.Output(ctx, terminate("kubelet"), nil); err != nil {
+		return fmt.Errorf("restarting the kubelet: %w", err)
+	}
+	return nil
+}
+
+// DeleteUnusedBridge deletes kube-router's bridge unless pods use it. A new Node gets other addresses for its pods, and
+// none of them could start while the bridge has a previous one.
+func (n *Instance) DeleteUnusedBridge(ctx context.Context) error {
+	const script = `ports=$(ls /sys/class/net/kube-bridge/brif 2>/dev/null) || exit 0
+[ -n "$ports" ] || ip link delete kube-bridge`
+	if _, err := n.Conn.Output(ctx, shell.Script(script), nil); err != nil {
+		return fmt.Errorf("deleting kube-router's bridge: %w", err)
+	}
+	return nil
 }
 
 // KubeletServer returns the API server's URL in a kubelet's kubeconfig.
@@ -84,7 +123,7 @@ func (n *Instance) RemoveKubelet(ctx context.Context) error {
 	if err := n.KillContainers(ctx); err != nil {
 		return err
 	}
-	pki := path.Join(cmp.Or(n.KubeletRootDir, path.Join(n.dataDir(), "kubelet")), "pki")
+	pki := path.Join(n.kubeletRoot(), "pki")
 	command := shell.Format("ip link delete kube-bridge 2>/dev/null; rm -f -- %s %s %s/kubelet-client-*.pem",
 		containerdSocket, n.kubeletConfig(), pki)
 	if _, err := n.Conn.Output(ctx, command, nil); err != nil {

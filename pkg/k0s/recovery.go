@@ -69,6 +69,22 @@ func (n *Instance) MoveEtcdData(ctx context.Context, to string) error {
 	return nil
 }
 
+// disable keeps the controller's service from starting at boot.
+const disable = `if [ -d /run/systemd/system ]; then
+	systemctl disable ` + ControllerService + `
+else
+	rc-update -a delete ` + ControllerService + ` || :
+fi >/dev/null`
+
+// DropMember stops and disables the controller's service, and then does the same as MoveEtcdData. If k0s started without
+// the data, it could create an empty cluster. It's a single script, so that a lost connection doesn't interrupt it.
+func (n *Instance) DropMember(ctx context.Context, to string) error {
+	if _, err := n.withData(ctx, shell.Script(disable+" || exit\n"+halt+" || exit\n"+moveData, to), nil); err != nil {
+		return fmt.Errorf("stopping k0s, and moving etcd's data to %s: %w", to, err)
+	}
+	return nil
+}
+
 // keepSettings copies the files and folders that exist to $to/files.
 const keepSettings = writtenFunctions + `umask 077
 claim "$to" || exit 1

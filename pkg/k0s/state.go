@@ -23,14 +23,6 @@ type State struct {
 	Certificates []Certificate
 }
 
-// Disk is the state of a file system.
-type Disk struct {
-	Path     string // of a folder on it
-	Free     int64  // bytes
-	NoInodes bool   `json:",omitempty"`
-	ReadOnly bool   `json:",omitempty"`
-}
-
 // Certificate is a certificate that the control plane needs.
 type Certificate struct {
 	File       string // in the pki folder
@@ -51,7 +43,7 @@ func certificateFiles() [][2]string {
 }
 
 // stateScript prints lines with a key and a value. Its arguments are the names of the certificates.
-const stateScript = shell.FileFunctions + previousChecks + `! interrupted || echo updating
+const stateScript = shell.FileFunctions + previousChecks + diskFunction + `! interrupted || echo updating
 if [ -d /run/systemd/system ]; then
 	systemctl show -p MainPID "$service" | while IFS== read -r _ pid; do
 		read -r now _ </proc/uptime && read -r stat <"/proc/$pid/stat" && set -- ${stat##*) } &&
@@ -61,10 +53,7 @@ fi 2>/dev/null
 if { read -r holder && read -r pid; } 2>/dev/null <"$lock" && [ -d "/proc/$pid" ]; then
 	printf 'locked %s\n' "$holder"
 fi
-if [ -d "$data/etcd/" ]; then
-	stat -f -c 'disk %a %S %d %c' "$data/etcd/"
-	[ -w "$data/etcd/" ] || echo read-only
-fi
+disk disk "$data/etcd"
 cd "$data/pki" || exit
 for name; do
 	shift
@@ -104,13 +93,7 @@ func parseState(out, etcdDir string) State {
 	if seconds, err := strconv.ParseUint(text("uptime"), 10, 32); err == nil {
 		s.Uptime = time.Duration(seconds) * time.Second
 	}
-	var blocks, blockSize, freeInodes, inodes int64
-	if _, err := fmt.Sscan(text("disk"), &blocks, &blockSize, &freeInodes, &inodes); err == nil {
-		s.Disk = &Disk{
-			Path: etcdDir, Free: blocks * blockSize, NoInodes: inodes > 0 && freeInodes == 0,
-			ReadOnly: values["read-only"] != nil,
-		}
-	}
+	s.Disk = parseDisk(text("disk"), etcdDir)
 	for _, files := range certificateFiles() {
 		name, authority := files[0], files[1]
 		if chain, err := cert.ParseCertsPEM([]byte(text(name + ".crt"))); err == nil {

@@ -186,6 +186,18 @@ func Apply() shell.Command { return shell.Trusted(applyScript) } //nolint:forbid
 // Remove returns a script that reverts Apply.
 func Remove() shell.Command { return shell.Trusted(removeScript) } //nolint:forbidigo // an embedded script
 
+//go:embed handover.sh
+var handOverScript string
+
+// HandOver returns a script that moves the host's virtual addresses to another host, before HAProxy stops listening.
+func HandOver(addresses []netip.Addr) shell.Command {
+	var texts []string
+	for _, address := range addresses {
+		texts = append(texts, address.String())
+	}
+	return shell.Trusted(handOverScript).With("addresses", strings.Join(texts, " ")) //nolint:forbidigo // an embedded script
+}
+
 // Assigns reports whether a configuration file contains the address.
 func Assigns(config []byte, address netip.Addr) bool {
 	fields := bytes.FieldsFunc(config, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"/", r) })

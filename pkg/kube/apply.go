@@ -160,7 +160,7 @@ func (c *Cluster) RolledOut(ctx context.Context, namespace, name string) error {
 		}
 	}
 	for i := range pods.Items {
-		if problem := podProblem(&pods.Items[i], events.Items); problem != "" {
+		if problem := PodProblem(&pods.Items[i], events.Items); problem != "" {
 			problems = append(problems, errors.New(problem))
 		}
 	}

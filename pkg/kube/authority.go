@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
+	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/rest"
 )
 
@@ -54,14 +56,22 @@ func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 	return nil, nil
 }
 
-// CertifiedNode returns the name of the Node that a kubelet's certificate and key are for. If the key doesn't match, or
-// if the CA hasn't signed the certificate, it returns "". An expired certificate still shows the name.
-func CertifiedNode(credentials, ca []byte) string {
-	subject := certified(credentials, credentials, ca).Subject
-	if name, found := strings.CutPrefix(subject.CommonName, "system:node:"); found {
-		return name
+// NodeCertificate is what a kubelet's client certificate says.
+type NodeCertificate struct {
+	Node    string
+	Expires time.Time
+}
+
+// CertifiedNode parses a kubelet's certificate and key, even if they've expired. The result is zero unless the key
+// matches, the CA has signed the certificate, and that has a valid name for a Node. With a join token, a host can get a
+// certificate for any name.
+func CertifiedNode(credentials, ca []byte) NodeCertificate {
+	certificate := certified(credentials, credentials, ca)
+	name, found := strings.CutPrefix(certificate.Subject.CommonName, "system:node:")
+	if !found || len(validation.IsDNS1123Subdomain(name)) > 0 {
+		return NodeCertificate{}
 	}
-	return ""
+	return NodeCertificate{Node: name, Expires: certificate.NotAfter}
 }
 
 // CertifiesAdmin reports whether a kubeconfig has an administrator's certificate and key from the CA with this

@@ -84,6 +84,19 @@ func (c *Cluster) At(server string, dial DialFunc) (*Cluster, error) {
 	return ConnectTo(config)
 }
 
+// Proxy returns the host and port of the proxy that the environment makes kubectl use for a server, or "".
+func Proxy(server string) string {
+	parsed, err := url.Parse(server)
+	if err != nil {
+		return ""
+	}
+	proxy, err := utilnet.NewProxierWithNoProxyCIDR(http.ProxyFromEnvironment)(&http.Request{URL: parsed})
+	if err != nil || proxy == nil {
+		return ""
+	}
+	return proxy.Host // the rest can have a password
+}
+
 // Server returns the API server's URL from the kubeconfig.
 func (c *Cluster) Server() string { return c.config.Host }
 

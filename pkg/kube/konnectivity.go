@@ -2,7 +2,6 @@ package kube
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,24 +14,6 @@ import (
 
 // agents is the DaemonSet of konnectivity's agents, which k0s creates.
 const agents = "konnectivity-agent"
-
-// noAgent is the API server's error if no konnectivity agent is connected to it (apiserver-network-proxy, pkg/server).
-const noAgent = "No agent available"
-
-// CheckKonnectivity returns an error if no konnectivity agent is connected to this API server. It then can't connect to
-// Nodes. Other errors don't count, because they say nothing about konnectivity.
-func (c *Cluster) CheckKonnectivity(ctx context.Context) error {
-	nodes, err := c.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{Limit: 1})
-	if err != nil || len(nodes.Items) == 0 {
-		return nil //nolint:nilerr // see above
-	}
-	request := c.Client.Discovery().RESTClient().Get()
-	_, err = request.AbsPath("/api/v1/nodes", nodes.Items[0].Name, "proxy/healthz").DoRaw(ctx)
-	if err != nil && strings.Contains(err.Error(), noAgent) {
-		return errors.New("no konnectivity agent is connected to it")
-	}
-	return nil
-}
 
 // AgentKeepalive reports whether konnectivity's agents check their idle connections. It's true if there are no agents
 // yet.

@@ -30,6 +30,10 @@ const ControlPlaneRole = "control-plane"
 // kubelet can set both of those.
 const SyncerNodeLabel = "node-restriction.kubernetes.io/ha-syncer"
 
+// CordonAnnotation marks the Nodes that a command has cordoned. After an interruption, it tells them from those that the
+// user has cordoned.
+const CordonAnnotation = "kubectl-ha.io/cordoned"
+
 // Node contains the fields that we need from a Node. Don't use it to decide which hosts are controllers: its kubelet
 // writes all of it, even on a worker.
 type Node struct {
@@ -39,13 +43,18 @@ type Node struct {
 	Problem      string // why it isn't ready
 	NoNetwork    bool   // it isn't ready, only because it has no network plugin
 	ControlPlane bool
-	MayRunSyncer bool   // it has SyncerNodeLabel
-	Zone         string // from the label topology.kubernetes.io/zone
-	Version      string // the kubelet's version
-	MachineID    string // the host's /etc/machine-id
-	BootID       string `json:",omitempty"`
-	Cordoned     bool   `json:",omitempty"`
-	DrainedBy    string `json:",omitempty"` // value of DrainAnnotation
+	MayRunSyncer bool      // it has SyncerNodeLabel
+	Zone         string    // from the label topology.kubernetes.io/zone
+	Version      string    // the kubelet's version
+	MachineID    string    // the host's /etc/machine-id
+	BootID       string    `json:",omitempty"`
+	Cordoned     bool      `json:",omitempty"`
+	Created      time.Time `json:",omitzero"`
+	DrainedBy    string    `json:",omitempty"` // value of DrainAnnotation
+	// CordonedByUs says that it's cordoned, and has CordonAnnotation.
+	CordonedByUs bool `json:",omitempty"`
+	// Pressure has the conditions because of which it evicts or refuses pods, such as DiskPressure.
+	Pressure []string `json:",omitempty"`
 	// AwaitsRestart says that its kubelet may not have the controllers' current settings; see MarkForRestart.
 	AwaitsRestart bool `json:",omitempty"`
 
@@ -167,6 +176,8 @@ func NodeOf(n *corev1.Node) Node {
 		MachineID:     n.Status.NodeInfo.MachineID,
 		BootID:        n.Status.NodeInfo.BootID,
 		Cordoned:      n.Spec.Unschedulable,
+		Created:       n.CreationTimestamp.Time,
+		CordonedByUs:  n.Spec.Unschedulable && metav1.HasAnnotation(n.ObjectMeta, CordonAnnotation),
 		DrainedBy:     drainedBy(n),
 		AwaitsRestart: metav1.HasAnnotation(n.ObjectMeta, restartAnnotation),
 		Labels:        n.Labels,
@@ -181,9 +192,14 @@ func NodeOf(n *corev1.Node) Node {
 		}
 	}
 	for _, condition := range n.Status.Conditions {
-		if condition.Type == corev1.NodeReady {
+		switch condition.Type {
+		case corev1.NodeReady:
 			if node.Ready = condition.Status == corev1.ConditionTrue; !node.Ready {
 				node.Problem, node.NoNetwork = condition.Message, onlyLacksNetwork(condition.Message)
+			}
+		case corev1.NodeDiskPressure, corev1.NodeMemoryPressure, corev1.NodePIDPressure, corev1.NodeNetworkUnavailable:
+			if condition.Status == corev1.ConditionTrue {
+				node.Pressure = append(node.Pressure, string(condition.Type))
 			}
 		}
 	}

@@ -1,15 +1,55 @@
 package kube
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// podProblem returns the pod's name and node, and the reason why it isn't ready. It returns "" for a pod that's ready,
+// SystemPod is a pod of one of k0s's own components that isn't ready.
+type SystemPod struct {
+	Name     string
+	Node     string
+	Problem  string    // see PodProblem
+	Since    time.Time // when it was last ready, or was created
+	Crashing bool      `json:",omitempty"` // it may be ready for a moment after each start
+}
+
+// systemPods selects the pods that k0s deploys (k0s v1.36.3, pkg/component/controller and static/manifests).
+const systemPods = "k8s-app in (kube-dns,kube-proxy,kube-router,calico-node,calico-kube-controllers,metrics-server," +
+	agents + ")"
+
+// FailingSystemPods returns the pods of k0s's own components that have a Node, but aren't ready.
+func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
+	list, err := c.Client.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: systemPods})
+	if err != nil {
+		return nil, fmt.Errorf("listing k0s's pods: %w", err)
+	}
+	var failing []SystemPod
+	for _, pod := range list.Items {
+		p := SystemPod{Name: pod.Name, Node: pod.Spec.NodeName, Problem: PodProblem(&pod, nil), Since: pod.CreationTimestamp.Time}
+		for _, condition := range pod.Status.Conditions {
+			if condition.Type == corev1.PodReady {
+				p.Since = condition.LastTransitionTime.Time
+			}
+		}
+		for _, status := range pod.Status.ContainerStatuses {
+			p.Crashing = p.Crashing || status.State.Waiting != nil && status.State.Waiting.Reason == "CrashLoopBackOff"
+		}
+		if p.Node != "" && p.Problem != "" {
+			failing = append(failing, p)
+		}
+	}
+	return failing, nil
+}
+
+// PodProblem returns the pod's name and node, and the reason why it isn't ready. It returns "" for a pod that's ready,
 // and for one that has finished or is being deleted, because another pod replaces it.
-func podProblem(pod *corev1.Pod, events []corev1.Event) string {
+func PodProblem(pod *corev1.Pod, events []corev1.Event) string {
 	if pod.DeletionTimestamp != nil || pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed {
 		return ""
 	}

@@ -82,7 +82,7 @@ func TestPodProblem(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c.pod.Name = "a"
-			if got := podProblem(&c.pod, c.events); got != c.want {
+			if got := PodProblem(&c.pod, c.events); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})

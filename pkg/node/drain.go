@@ -1,4 +1,4 @@
-// Package node drains a Node like `kubectl drain`.
+// Package node drains a Node like `kubectl drain`. It also waits until the evicted workloads have recovered.
 package node
 
 import (
@@ -17,6 +17,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/kubectl/pkg/drain"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // Options are the options of kubectl drain.
@@ -30,6 +32,8 @@ type Options struct {
 	SkipWait           int           // if above 0, don't wait for pods that were deleted more than this many seconds ago
 	Timeout            time.Duration // if above 0, it replaces the argument of Drain
 	Taint              string        // as KEY=VALUE:EFFECT; the Node has it from Drain until Uncordon
+	// WorkloadTimeout limits how long evicted workloads may take to recover. If it's 0, a drain doesn't protect them.
+	WorkloadTimeout time.Duration
 }
 
 // WithTaint returns the options with another taint.
@@ -47,6 +51,12 @@ type Drainer struct {
 	Observe func(text string)
 }
 
+func (d *Drainer) observe(text string) {
+	if d.Observe != nil {
+		d.Observe(text)
+	}
+}
+
 const (
 	// retryEviction is the time that kubectl drain waits before it retries an eviction that a PodDisruptionBudget
 	// refused.
@@ -56,10 +66,6 @@ const (
 
 // helper needs a timeout above 0 for a drain, because kubectl waits forever if it's 0.
 func (d *Drainer) helper(ctx context.Context, timeout time.Duration) *drain.Helper {
-	observe := d.Observe
-	if observe == nil {
-		observe = func(string) {}
-	}
 	return &drain.Helper{
 		Ctx: ctx, Client: d.Client, Timeout: timeout, ChunkSize: chunkSize,
 		Force: d.Options.Force, GracePeriodSeconds: d.Options.GracePeriod,
@@ -70,10 +76,10 @@ func (d *Drainer) helper(ctx context.Context, timeout time.Duration) *drain.Help
 		PodSelector:     d.Options.PodSelector, SkipWaitForDeleteTimeoutSeconds: d.Options.SkipWait,
 		EvictErrorRetryDelay: retryEviction,
 		Out:                  io.Discard,
-		ErrOut:               lines{observe},
+		ErrOut:               lines{d.observe},
 		OnPodDeletionOrEvictionFinished: func(pod *corev1.Pod, _ bool, err error) {
 			if err == nil {
-				observe("pod " + pod.Namespace + "/" + pod.Name + " deleted")
+				d.observe("pod " + pod.Namespace + "/" + pod.Name + " deleted")
 			}
 		},
 	}
@@ -110,18 +116,20 @@ func (l lines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Pods lists the pods that a drain would evict, as "namespace/name". If some pods prevent the drain, the error names
-// them and the flag that allows it.
-func (d *Drainer) Pods(ctx context.Context) ([]string, error) {
+// Pods lists the pods that a drain would evict, and the PodDisruptionBudgets that don't allow that now, as
+// "namespace/name". If some pods prevent the drain, the error names them and the flag that allows it.
+func (d *Drainer) Pods(ctx context.Context) (pods, budgets []string, err error) {
 	list, err := d.podsToEvict(ctx)
+	if err == nil {
+		budgets, err = d.exhaustedBudgets(ctx, list.Pods())
+	}
 	if err != nil {
-		return nil, fmt.Errorf("draining %s: %w", d.Name, err)
+		return nil, nil, fmt.Errorf("draining %s: %w", d.Name, err)
 	}
-	var names []string
 	for _, pod := range list.Pods() {
-		names = append(names, pod.Namespace+"/"+pod.Name)
+		pods = append(pods, pod.Namespace+"/"+pod.Name)
 	}
-	return names, nil
+	return pods, budgets, nil
 }
 
 // podsToEvict ignores the selector if the taint evicts all pods anyway. Otherwise, nothing would protect the others.
@@ -134,14 +142,10 @@ func (d *Drainer) podsToEvict(ctx context.Context) (*drain.PodDeleteList, error)
 	return list, errors.Join(errs...)
 }
 
-// cordonAnnotation marks the Nodes that Cordon has cordoned. After an interruption, it tells them from those that the
-// user has cordoned.
-const cordonAnnotation = "kubectl-ha.io/cordoned"
-
 // Cordon marks the Node as unschedulable. If the Node doesn't exist, that's not an error.
 func (d *Drainer) Cordon(ctx context.Context) error {
 	return d.patchIf(ctx, "cordoning", func(n *corev1.Node) bool { return !n.Spec.Unschedulable },
-		`{"metadata":{"annotations":{"`+cordonAnnotation+`":"true"}},"spec":{"unschedulable":true}}`)
+		`{"metadata":{"annotations":{"`+kube.CordonAnnotation+`":"true"}},"spec":{"unschedulable":true}}`)
 }
 
 // Uncordon undoes Cordon and the taint of Drain, also those of an earlier run. A Node that the user has cordoned stays
@@ -150,8 +154,8 @@ func (d *Drainer) Uncordon(ctx context.Context) error {
 	if err := d.update(ctx, "removing the taint from", removeTaint); err != nil {
 		return err
 	}
-	return d.patchIf(ctx, "uncordoning", func(n *corev1.Node) bool { return n.Annotations[cordonAnnotation] != "" },
-		`{"metadata":{"annotations":{"`+cordonAnnotation+`":null}},"spec":{"unschedulable":null}}`)
+	return d.patchIf(ctx, "uncordoning", func(n *corev1.Node) bool { return n.Annotations[kube.CordonAnnotation] != "" },
+		`{"metadata":{"annotations":{"`+kube.CordonAnnotation+`":null}},"spec":{"unschedulable":null}}`)
 }
 
 func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev1.Node) bool, patch string) error {
@@ -166,17 +170,23 @@ func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev
 	return nil
 }
 
-// Drain evicts the pods, and waits until they're deleted.
+// Drain evicts the pods, and waits until they're deleted. It first waits until their workloads have recovered from other
+// drains.
 func (d *Drainer) Drain(ctx context.Context, timeout time.Duration) error {
 	list, err := d.podsToEvict(ctx)
+	if err == nil {
+		err = d.noteEvictions(ctx, list.Pods())
+	}
 	if err == nil && d.Options.Taint != "" { // only now, because it would also evict the pods that prevent the drain
 		err = d.update(ctx, "tainting", d.addTaint)
 	}
-	if err == nil {
-		err = d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(list.Pods())
-	}
 	if err != nil {
 		return fmt.Errorf("draining %s: %w", d.Name, err)
+	}
+	if err := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(list.Pods()); err != nil {
+		return fmt.Errorf("draining %s: %w\nIf a PodDisruptionBudget is in the way, start more replicas, or raise --timeout. "+
+			"--disable-eviction and --skip-drain ignore it, which can take an application down or cost a database its quorum",
+			d.Name, err)
 	}
 	return nil
 }

@@ -157,7 +157,7 @@ func TestDrain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			client, did := cluster(c.pods...)
 			d := &Drainer{Client: client, Name: "cp3", Options: c.options}
-			_, planErr := d.Pods(t.Context())
+			_, _, planErr := d.Pods(t.Context())
 			err := d.Drain(t.Context(), 10*time.Second)
 			if got := strings.Join(did(), ", "); got != c.did {
 				t.Errorf("did %q, want %q", got, c.did)

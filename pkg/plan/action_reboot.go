@@ -131,6 +131,9 @@ func withOutage(format, outage string) string {
 // markServer sets a server's value of kube.DrainAnnotation.
 func (p prediction) markServer(server Server, mark string) {
 	p.changeObjects(func(o *health.Objects) {
+		for i, n := range o.Nodes {
+			o.Nodes[i].CordonedByUs = n.CordonedByUs && (n.Name != server.Node || mark != "")
+		}
 		if server.Role == ControllerRole {
 			for i := range o.EtcdMembers {
 				if o.EtcdMembers[i].Name == server.Member {

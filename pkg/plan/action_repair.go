@@ -221,3 +221,26 @@ func (a ReviveAPI) Describe() Description {
 }
 
 func (a ReviveAPI) effect(p prediction) { p.eachController(a.Hosts, p.restart) }
+
+// DropMember stops and disables k0s on a controller, moves its etcd data aside, and removes its member. The host keeps
+// everything else, including its running pods.
+type DropMember struct {
+	On
+	Member etcd.Member
+}
+
+// Describe implements Action.
+func (a DropMember) Describe() Description {
+	return a.describe("drop-member", "Remove the broken etcd member", Consequence{
+		DeletesData, "%s gets a new etcd member, with the others' data. Its own etcd data stays on the disk.", a.Hosts,
+	})
+}
+
+func (a DropMember) effect(p prediction) {
+	p.eachController(a.Hosts, func(c *controller) {
+		p.stop(c)
+		dropData(c)
+		c.Disabled, c.LastError = true, ""
+	})
+	p.setMembers(filter(p.Etcd.Members, func(m etcd.Member) bool { return m.ID != a.Member.ID }))
+}

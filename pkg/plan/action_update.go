@@ -2,7 +2,7 @@ package plan
 
 import (
 	"slices"
-	"strconv"
+	"strings"
 	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
@@ -233,13 +233,13 @@ type UpdateWorkers struct {
 	Drain     []Host // if their Nodes are ready by then
 	Taint     Taint
 	BatchSize int
-	Percent   int      // from which BatchSize results
+	Limit     string   // from which BatchSize results, such as "10%"
 	Marked    []string // the Nodes among them that get new settings from the controllers; see MarkKubelets
 }
 
 // Describe implements Action.
 func (a UpdateWorkers) Describe() Description {
-	batches := "in batches of up to " + strconv.Itoa(a.Percent) + "%%"
+	batches := "in batches of up to " + strings.ReplaceAll(a.Limit, "%", "%%")
 	return a.describe("update-workers", "Update the workers", append([]Consequence{
 		{Restarts, "k0s will restart on %s, " + batches + ". A restart doesn't stop pods.", a.Hosts},
 		{EvictsPods, "For the new version, the command drains %s first.", a.Drain},

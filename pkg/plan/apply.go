@@ -51,6 +51,8 @@ func (g Apply) next(s *health.Snapshot) Stage {
 	}
 	for _, consider := range []func(*health.Snapshot) (Stage, bool){
 		g.removeBrokenController,
+		g.rebuildMember,
+		g.repairKubelets,
 		g.unblockWithUpdate,
 		g.setUpFirst,
 		g.removeController,
@@ -81,10 +83,11 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 
 // repair returns the first repair that the control plane needs. Most repairs need HAProxy.
 func (g Apply) repair(s *health.Snapshot) (Stage, bool) {
-	stage, needed := firstRepair(s, renewCertificates, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI)
+	stage, needed := firstRepair(s, renewCertificates, g.renewOwnKubelets, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI)
 	_, removes := g.removeBrokenController(s)
+	_, rebuilds := g.rebuildMember(s)
 	_, updates := g.unblockWithUpdate(s)
-	if lacksBalancers(s) && (needed || removes || updates || health.NeedsRepair(s) && !canSetUp(s)) {
+	if lacksBalancers(s) && (needed || removes || rebuilds || updates || health.NeedsRepair(s) && !canSetUp(s)) {
 		return setUpBalancers(s), true
 	}
 	return stage, needed
@@ -178,6 +181,23 @@ func (g Apply) eject(target Target) Eject {
 		AllowSingle: true, AllowUnreachable: g.AllowUnreachable, KeepEntry: true, SkipDrain: g.SkipDrain,
 		SkipSnapshot: g.SkipSnapshot,
 	}}
+}
+
+// rebuildMember takes the etcd member from a controller whose data is damaged or missing. The setup then joins it again.
+// If the command is interrupted in between, the data is missing, or the join is unfinished.
+func (g Apply) rebuildMember(s *health.Snapshot) (Stage, bool) {
+	candidates := filter(reachable(s), func(c controller) bool { return c.MemberID == 0 && s.CanRebuild(c) })
+	if _, repeats := Find[DropMember](g.done); repeats || len(candidates) == 0 {
+		return Stage{}, false
+	}
+	c := candidates[0] // all others are healthy
+	if !withFinding(s, health.EtcdDamaged, health.DataLost)(c) {
+		return Stage{}, false
+	}
+	stage, _ := memberStage(s)
+	member, _ := etcd.ByAddress(s.Etcd.Members, c.Address)
+	stage.add(DropMember{On: one(c), Member: member})
+	return stage, true
 }
 
 // removeWorker waits for the new workers, so that the pods have a place to go.
@@ -337,6 +357,8 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 			reason = w.ID + " stays in the cluster until the new workers have joined"
 		case w.SSH != nil:
 			reason = w.SSH.Text
+		case checkRival(s, w) != nil:
+			reason = ReasonOf(checkRival(s, w))
 		case w.Drift.BadVersion != nil:
 			reason = w.Drift.BadVersion.Text
 		case s.WorkerOutOfService(w) && (isOutdated || w.Bypasses):

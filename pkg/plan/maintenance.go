@@ -58,6 +58,7 @@ func (g EndMaintenance) next(s *health.Snapshot) Stage {
 	server, err := servers.Find(g.Host)
 	stage.refuse(err, server.Problem)
 	if !health.OutOfService(server.Mark) {
+		stage.addIf(server.leftCordoned, Unmark{Servers{server}})
 		return stage
 	}
 	if reason := whyBroken(s, server); reason != "" {
@@ -81,8 +82,12 @@ func whyBroken(s *health.Snapshot, server Server) string {
 			return "etcd has another address for it"
 		}
 	}
-	if server.Role != BalancerRole && server.Problem == nil && !server.observed.Installed() {
+	switch {
+	case server.Role == BalancerRole || server.Problem != nil:
+	case !server.observed.Installed():
 		return "k0s has no service"
+	case s.KubeletExpired(server.observed):
+		return "its kubelet's certificate has expired"
 	}
 	return ""
 }

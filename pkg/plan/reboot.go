@@ -55,6 +55,7 @@ func (g Reboot) next(s *health.Snapshot) Stage {
 		return stage
 	}
 
+	stage.add(Unmark{filter(chosen, func(server Server) bool { return server.leftCordoned && IsDone(progress, server) })})
 	for _, role := range []Role{ControllerRole, BalancerRole, WorkerRole} {
 		a := RebootHosts{
 			On: On{remaining.withRole(role).Hosts()}, Goal: g, Role: role, Due: due.withRole(role), BatchSize: 1,

@@ -76,7 +76,15 @@ func rolloutStage(s *health.Snapshot, obstacles []error) (stage Stage, voters []
 
 // batchSize returns how many of the workers may be interrupted at the same time.
 func batchSize(s *health.Snapshot, workers int) int {
-	return max(1, min(workers*workerPercent(s)/100, cmp.Or(s.Options.MaxWorkers, workers)))
+	return cmp.Or(s.Options.BatchSize, max(1, min(workers*workerPercent(s)/100, cmp.Or(s.Options.MaxWorkers, workers))))
+}
+
+// batchLimit describes batchSize in a way that doesn't depend on the number of workers, such as "10%".
+func batchLimit(s *health.Snapshot) string {
+	if s.Options.BatchSize > 0 {
+		return fmt.Sprint(s.Options.BatchSize)
+	}
+	return fmt.Sprint(workerPercent(s), "%")
 }
 
 func workerPercent(s *health.Snapshot) int { return cmp.Or(s.Options.WorkerPercent, 10) }
@@ -133,7 +141,7 @@ func (p Plan) ClientEffect(s *health.Snapshot) string {
 			_, isRemoval := a.(RemovalAction)
 			stops := d.Risk() == Restarts || !isRemoval && d.Risk() > Restarts
 			switch a.(type) {
-			case UpdateNodes, DeleteNodes: // they only evict pods
+			case UpdateNodes, DeleteNodes, DropMember: // they only evict pods, or stop a controller that has no clients
 				stops = false
 			}
 			switch {

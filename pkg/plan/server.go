@@ -37,6 +37,8 @@ type Server struct {
 	Taint   Taint  // for the drain
 	Repoint bool   // its kubelet has missed a new address of the load balancer
 
+	leftCordoned bool // it's back in service, but a command couldn't uncordon its Node
+
 	observed health.Host
 	aliases  []string // other names and addresses that the user can call it
 	leads    bool     // it's etcd's leader, or has the virtual address
@@ -96,7 +98,7 @@ func balancerServer(s *health.Snapshot, b health.LoadBalancer, skipDrain bool) S
 			server.Problem = cmp.Or(server.Problem, w.SSH.Err())
 		}
 		if n, found := s.NodeOf(w.Host); found { // otherwise, it has no pods
-			server.Worker, server.aliases = HostOf(w.Host), append(server.aliases, n.Name, w.Target)
+			server.Worker, server.aliases = HostOf(w.Host), append(server.aliases, w.Target)
 			server.setMark(cmp.Or(server.Mark, n.DrainedBy))
 			server.setNode(s, n, skipDrain)
 		}
@@ -127,7 +129,8 @@ func (server *Server) setMark(mark string) {
 
 // setNode sets Node, Drain and Taint. Call setMark first.
 func (server *Server) setNode(s *health.Snapshot, n kube.Node, skipDrain bool) {
-	server.Node = n.Name
+	server.Node, server.leftCordoned = n.Name, n.CordonedByUs && server.Mark == ""
+	server.aliases = append(server.aliases, n.Name)
 	switch {
 	case skipDrain:
 	case n.Ready || n.NoNetwork:

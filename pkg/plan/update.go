@@ -81,7 +81,7 @@ func (g Apply) update(s *health.Snapshot) Stage {
 	})
 	stage.add(UpdateWorkers{
 		On: on(nil, workers...), Drain: on(nil, drained...).Hosts, Marked: nodesOf(s, on(nil, workers...), isStale),
-		BatchSize: batchSize(s, len(allWorkers)), Percent: workerPercent(s), Taint: taintFor(s, false),
+		BatchSize: batchSize(s, len(allWorkers)), Limit: batchLimit(s), Taint: taintFor(s, false),
 	})
 	stage.addIf(len(stage.Actions) > 0, VerifyCluster{})
 

@@ -50,6 +50,7 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDrainFlags(flags)
+	o.AddRolloutFlags(flags)
 	o.AddKubeconfigFlags(flags)
 	options.AddConfirmReleases(flags, &o.ConfirmedReleases)
 	options.AddSnapshotFlags(flags, &o.Snapshot, &o.SkipSnapshot)

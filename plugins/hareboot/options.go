@@ -49,6 +49,7 @@ func newOptions(streams genericiooptions.IOStreams) *Options {
 func (o *Options) addFlags(flags *pflag.FlagSet) {
 	o.AddFlags(flags)
 	o.AddDrainFlags(flags)
+	o.AddRolloutFlags(flags)
 	flags.BoolVar(&o.IfNeeded, "if-needed", false, "only reboot the hosts whose updates need a reboot")
 	flags.StringVar(&o.Command, "run", "", "shell command to run as root on each host before its reboot")
 	flags.DurationVar(&o.BootTimeout, "boot-timeout", health.BootTime, "how long a host may take to reboot")

@@ -15,10 +15,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/client-go/tools/clientcmd"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
-	"github.com/kubectl-ha/kubectl-ha/test/apiload"
 )
 
 // webService runs three pods that accept connections, and that a PodDisruptionBudget protects. They use their hosts' socat,
@@ -63,24 +59,6 @@ func (s *site) serveWeb(node string) (probe func(context.Context) error) {
 	}
 }
 
-// awaitSettledNodes waits until a flaw of new Nodes is over. k0s v1.36.3 can create their Lease without a time. The controller
-// manager then ignores the renewals, and marks the Node as not ready for a few seconds, 50 s after it has joined.
-func (s *site) awaitSettledNodes() {
-	api := s.api()
-	s.eventually("the Nodes are past their first minute", func(ctx context.Context) error {
-		nodes, err := api.Client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
-		if err != nil {
-			return err
-		}
-		for _, n := range nodes.Items {
-			if time.Since(n.CreationTimestamp.Time) < time.Minute || !kube.NodeOf(&n).Ready {
-				return errors.New(n.Name)
-			}
-		}
-		return nil
-	})
-}
-
 // whileServing checks twice a second that the Service responds, while act runs.
 func (s *site) whileServing(probe func(context.Context) error, act func()) {
 	probing := newLoadEvery(s.t, 500*time.Millisecond, probe)
@@ -92,7 +70,8 @@ func (s *site) whileServing(probe func(context.Context) error, act func()) {
 	}
 }
 
-// TestBenchReboot reboots three controllers that run pods, two workers and two load balancers.
+// TestBenchReboot reboots three controllers that run pods, two workers and two load balancers. One application has
+// a PodDisruptionBudget. The other has none, and its pods take 30 s to become ready.
 func TestBenchReboot(t *testing.T) {
 	workers, both := []string{"worker-1", "worker-2"}, []string{loadBalancer, secondBalancer}
 	s := newSite(t, append([]string{"guide", secondBalancer}, workers...)...)
@@ -100,7 +79,8 @@ func TestBenchReboot(t *testing.T) {
 	s.mustInit()
 	s.needsContainers()
 	s.checkUpdated()
-	probe := s.serveWeb(workers[0])
+	web, slow := s.serveWeb(workers[0]), s.deploy("slow", 2, 30*time.Second)
+	probe := func(ctx context.Context) error { return errors.Join(web(ctx), slow(ctx)) }
 	for sent := 0; sent < 20_000; {
 		s.whileServing(probe, func() {
 			sent += s.underLoadAt(s.virtualAddress(), func() { s.ha(haReboot, 0, slices.Concat(guide, workers)...) }).Requests
@@ -120,20 +100,6 @@ func TestBenchRebootLoadBalancers(t *testing.T) {
 	s.mustInit()
 	for range 4 {
 		s.rebootBalancers(both)
-	}
-}
-
-// rebootBalancers reboots load balancers under load, and checks how long no request succeeds.
-func (s *site) rebootBalancers(names []string) {
-	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
-	s.must(err)
-	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
-	s.must(err)
-	s.ha(haReboot, 0, names...)
-	report := load.Stop()
-	s.t.Logf("load balancers: %s", report)
-	if report.LongestGap > 200*time.Millisecond {
-		s.t.Errorf("no request succeeded for %s", report.LongestGap)
 	}
 }
 

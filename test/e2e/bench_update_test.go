@@ -9,6 +9,7 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"net"
+	"net/netip"
 	"regexp"
 	"runtime/debug"
 	"strings"
@@ -17,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/crypto/ssh"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/kubectl-ha/kubectl-ha/test/apiload"
@@ -75,7 +78,7 @@ func TestBenchUpdateDistant(t *testing.T) {
 	}
 }
 
-// TestBenchUpdateWorkers measures a dry run with 200 workers. They're simulated: SSH servers in this process repeat the responses of one real
+// TestBenchUpdateWorkers measures a dry run and ha status with 200 workers. They're simulated: SSH servers in this process repeat the responses of one real
 // worker.
 func TestBenchUpdateWorkers(t *testing.T) {
 	const workers = 200
@@ -106,6 +109,29 @@ func TestBenchUpdateWorkers(t *testing.T) {
 	result := s.apply(0, "--dry-run")
 	s.says(result, fmt.Sprintf("and %d more", workers-9))
 	t.Logf("a dry run with %d workers took %s and %d MB", workers, result.took.Round(100*time.Millisecond), result.maxRSS/1e6)
+
+	s.addSimulatedNodes(workers, r.host.Address())
+	result = s.status(1, "-f", "cluster.yaml") // the workers lack their environment
+	s.says(result, fmt.Sprintf("%[1]d/%[1]d ready", workers+1))
+	if t.Logf("ha status with %d workers took %s", workers, result.took.Round(100*time.Millisecond)); result.took > 20*time.Second {
+		t.Error("that's more than 20 s")
+	}
+}
+
+// addSimulatedNodes creates Nodes that are ready for 50 s. The API server's requests for all of them go to one real kubelet.
+func (s *site) addSimulatedNodes(count int, kubelet netip.Addr) {
+	client := s.api().Client
+	for i := range count {
+		_, err := client.CoreV1().Nodes().Create(s.t.Context(), &corev1.Node{
+			ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprint("simulated-", i)},
+			Status: corev1.NodeStatus{
+				Conditions:      []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}},
+				Addresses:       []corev1.NodeAddress{{Type: corev1.NodeInternalIP, Address: kubelet.String()}},
+				DaemonEndpoints: corev1.NodeDaemonEndpoints{KubeletEndpoint: corev1.DaemonEndpoint{Port: 10250}},
+			},
+		}, metav1.CreateOptions{})
+		s.must(err)
+	}
 }
 
 // shrink frees this process's unused memory, and resets its peak. Linux counts that peak, which includes earlier tests, for
@@ -123,12 +149,13 @@ type replay struct {
 	outputs sync.Map
 }
 
-// serve accepts one connection. The function disguise turns the real host's output into that of the simulated one.
+// serve accepts connections. The function disguise turns the real host's output into that of the simulated one.
 func (r *replay) serve(ctx context.Context, listener net.Listener, disguise func(string) string) {
 	conn, err := listener.Accept()
 	if err != nil {
 		return
 	}
+	go r.serve(ctx, listener, disguise)
 	defer conn.Close()
 	_, channels, requests, err := ssh.NewServerConn(conn, r.config)
 	if err != nil {

@@ -17,6 +17,7 @@ type member struct {
 	key    string   // path of the private key; default: the lab's key
 	more   []string // more lines for the host's entry
 	labels string   // for --labels
+	flags  []string // more installFlags
 	// alias lists the host by its name in the lab's ssh_config, so that the file doesn't contain its address.
 	alias bool
 }

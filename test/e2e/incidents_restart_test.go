@@ -131,6 +131,18 @@ func (s *site) expireIn(left time.Duration, ca string, hosts ...string) {
 	}
 }
 
+// expireFileIn is like expireIn, for a file with a client certificate and its key.
+func (s *site) expireFileIn(host, file string, left time.Duration) {
+	s.t.Helper()
+	text := []byte(s.sh(host, "cat "+file))
+	pair, err := tls.X509KeyPair(text, text)
+	s.must(err)
+	pair.Leaf.NotAfter = time.Now().Add(left)
+	script := fmt.Sprintf(`key=$(sed -n '/BEGIN.*KEY/,/END/p' %[1]s) && { cat; echo "$key"; } >%[1]s`, file)
+	_, err = s.host(host).Exec(s.t.Context(), script, bytes.NewReader(s.sign(pair.Leaf, s.keyPair(guide[0], "ca"))))
+	s.must(err)
+}
+
 func (s *site) expireCertificates(hosts ...string) {
 	s.t.Helper()
 	s.expireIn(-time.Second, "ca", hosts...)

@@ -5,13 +5,16 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
 )
@@ -60,8 +63,10 @@ func replaced(names ...string) func(*site) {
 
 func hostIncidents() []incident {
 	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
-	const smallDisk = stopNow + "cd /var/lib/k0s && mv etcd etcd.saved && mkdir etcd && " +
-		"mount -t tmpfs -o size=400m,mode=0700 small etcd && cp -a etcd.saved/. etcd && rm -r etcd.saved && "
+	const toTmpfs = stopNow + "cd /var/lib/k0s && mv etcd etcd.saved && mkdir etcd && " +
+		"mount -t tmpfs -o size=%s,mode=0700 small etcd && cp -a etcd.saved/. etcd && rm -r etcd.saved && "
+	const toDisk = stopNow + "cd /var/lib/k0s && cp -a etcd etcd.saved && umount etcd && mv -T etcd.saved etcd && " +
+		"systemctl start k0scontroller"
 	return []incident{
 		{name: "k0s is stopped", finding: health.K0sStopped, cause: on("systemctl stop k0scontroller", cp2)},
 		{name: "k0s is stopped everywhere", finding: health.K0sStopped, cause: on(stopNow, guide...)},
@@ -94,11 +99,19 @@ func hostIncidents() []incident {
 		},
 		{
 			name: "a disk is full", finding: health.DiskFull,
-			cause: on(smallDisk+"{ cat /dev/zero >etcd/junk; systemctl start --no-block k0scontroller; }", cp3),
+			cause: on(fmt.Sprintf(toTmpfs, "400m")+"{ cat /dev/zero >etcd/junk; systemctl start --no-block k0scontroller; }", cp3),
 			// The person deletes the junk, and makes the disk larger.
 			byHand: on("rm /var/lib/k0s/etcd/junk && mount -o remount,size=2g /var/lib/k0s/etcd", cp3),
-			then: on(stopNow+"cd /var/lib/k0s && cp -a etcd etcd.saved && umount etcd && mv -T etcd.saved etcd && "+
-				"systemctl start k0scontroller", cp3),
+			then:   on(toDisk, cp3),
+		},
+		{
+			name: "etcd's data is in memory", finding: health.DataInMemory,
+			cause: on(fmt.Sprintf(toTmpfs, "2g")+"systemctl start k0scontroller", cp3), byHand: on(toDisk, cp3),
+		},
+		{
+			name: "k0s takes long to start", finding: health.K0sStarting,
+			cause:  on(stopNow+"systemctl start k0scontroller && systemctl kill --kill-whom=main -s STOP k0scontroller", cp2),
+			byHand: on("systemctl kill --kill-whom=main -s CONT k0scontroller", cp2),
 		},
 		{
 			name: "one zone has two of three voters", finding: health.ZoneHasQuorum,
@@ -179,7 +192,33 @@ func etcdIncidents() []incident {
 	const block = "iptables -%s INPUT -p tcp -m multiport --ports 2380 -j DROP"
 	return []incident{
 		{name: "etcd hangs", finding: health.EtcdDown, cause: func(s *site) { s.freezeEtcd(cp3) }},
-		{name: "etcd's data is damaged", finding: health.EtcdDown, cause: func(s *site) { s.damageEtcd(cp1) }},
+		{name: "etcd's data is damaged", finding: health.EtcdDamaged, cause: func(s *site) { s.damageEtcd(cp1) }},
+		{
+			name: "the repair of a damaged member was interrupted", finding: health.JoinUnfinished,
+			cause: func(s *site) {
+				s.damageEtcd(cp2)
+				s.awaitFinding(health.EtcdDamaged)
+				s.killedAt("join: installing", haApply, "--yes")
+			},
+		},
+		{
+			name: "a member is reported as corrupt", finding: health.EtcdCorrupt,
+			cause: func(s *site) {
+				_, err := etcdserverpb.NewMaintenanceClient(s.etcd(cp1).ActiveConnection()).Alarm(s.t.Context(), &etcdserverpb.AlarmRequest{
+					Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: s.memberID(cp3), Alarm: etcdserverpb.AlarmType_CORRUPT,
+				})
+				s.must(err)
+			},
+		},
+		{
+			name: "a controller was taken away by hand", finding: health.StaleObject,
+			cause: func(s *site) {
+				s.sh(cp1, "k0s etcd leave --peer-address "+s.host(cp3).Address().String())
+				s.must(s.host(cp3).Reset(s.t.Context()))
+				s.write(clusterFile{members: controller(cp1, cp2)})
+			},
+			then: inOrder(resetFile, user(haJoin)),
+		},
 		{name: "etcd's data was deleted", finding: health.DataLost, cause: on(stopNow+"rm -r /var/lib/k0s/etcd", cp2)},
 		{
 			name: "a controller was reinstalled", finding: health.DataLost,
@@ -206,6 +245,7 @@ func etcdIncidents() []incident {
 			name: "etcd's CA expires soon", finding: health.CAExpiring,
 			cause: signEtcdCA(10), byHand: signEtcdCA(3650),
 		},
+		{name: "etcd's CA has expired", finding: health.CAExpired, cause: signEtcdCA(0), byHand: signEtcdCA(3650)},
 		{
 			name: "the key of etcd's CA is missing", finding: health.CAKeyMissing,
 			cause:  on("mv /var/lib/k0s/pki/etcd/ca.key /root", cp2),
@@ -238,7 +278,37 @@ func balancerIncidents() []incident {
 	firewall := func(verb string) func(*site) {
 		return func(s *site) { s.sh(loadBalancer, fmt.Sprintf(block, verb, s.host(guide[2]).Address())) }
 	}
+	const shut = "iptables -%s INPUT -p tcp --dport %d -j REJECT"
 	return []incident{
+		{
+			name: "a firewall blocks all clients", finding: health.APIUnreachable,
+			cause: on(fmt.Sprintf(shut, "I", 6443), loadBalancer), byHand: on(fmt.Sprintf(shut, "D", 6443), loadBalancer),
+		},
+		{
+			name: "the user's own load balancer lacks a port", finding: health.NotForwarded,
+			cause:  inOrder(on(fmt.Sprintf(shut, "I", 9443), loadBalancer), func(s *site) { s.writeExternal(guide) }),
+			byHand: on(fmt.Sprintf(shut, "D", 9443), loadBalancer), then: resetFile,
+		},
+		{
+			name: "kubectl uses a proxy", finding: health.OnlyThroughSSH,
+			cause: func(s *site) {
+				for name, value := range map[string]string{"HTTPS_PROXY": "http://me:hidden@127.0.0.1:1", "NO_PROXY": "", "no_proxy": ""} {
+					s.t.Setenv(name, value)
+				}
+				if r := s.status(1, "-f", "cluster.yaml"); strings.Contains(r.stdout+r.stderr, "hidden") {
+					s.t.Error("it prints the proxy's password")
+				}
+			},
+			byHand: func(s *site) { s.t.Setenv("NO_PROXY", s.lbAddress()) },
+		},
+		{
+			name: "the certificate for health checks expires soon", finding: health.CheckCertificate,
+			cause: func(s *site) { s.expireFileIn(loadBalancer, haproxy.DefaultClientFile, 48*time.Hour) },
+		},
+		{
+			name: "a server is only left in HAProxy's memory", finding: health.HAProxyOutdated,
+			cause: on("sed -i '/server "+guide[1]+" /d' /etc/haproxy/haproxy.cfg", loadBalancer),
+		},
 		{name: "HAProxy is stopped", finding: health.HAProxyStopped, cause: on("systemctl stop haproxy", loadBalancer)},
 		{
 			name: "haproxy.cfg was overwritten", finding: health.HAProxyOutdated,
@@ -291,4 +361,71 @@ func (s *site) fragmentEtcd() {
 	s.must(err)
 	_, err = client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
 	s.must(err)
+}
+
+// fileIncidents are about a cluster file that doesn't match the hosts.
+func fileIncidents() []incident {
+	cp3 := guide[2]
+	withLast := func(line string) func(*site) {
+		return func(s *site) {
+			members := controller(guide...)
+			members[2].more = []string{line}
+			s.write(clusterFile{members: members})
+		}
+	}
+	eject := func(s *site) { s.eject(0, cp3, "--yes", "--skip-snapshot", "--edit-file=false") }
+	return []incident{
+		{name: "privateAddress is wrong", finding: health.AddressWrong, cause: withLast("privateAddress: 192.0.2.1"), byHand: resetFile},
+		{
+			name: "a controller has reset: true", finding: health.NotRemoved,
+			cause: withLast("reset: true"),
+			then:  func(s *site) { resetFile(s); s.followAdvice(incident{finding: health.NotJoined}) },
+		},
+		{
+			name: "a host runs a cluster of its own", finding: health.OtherCluster,
+			cause:  inOrder(eject, on("k0s install controller --ignore-pre-flight-checks && k0s start", cp3)),
+			byHand: each((*lab.Host).Reset, cp3), then: user(haJoin),
+		},
+		{
+			name: "only one controller has a manifest", finding: health.ManifestsDiffer,
+			cause: func(s *site) { s.putManifest("one", cp3) }, byHand: func(s *site) { s.putManifest("one", guide...) },
+		},
+		{
+			name: "a host's proxy lacks NO_PROXY",
+			cause: func(s *site) {
+				withLast("environment: {HTTPS_PROXY: 'http://192.0.2.1:3128'}")(s)
+				s.says(s.status(1, "-f", "cluster.yaml"), "NO_PROXY", s.lbAddress(), "10.96.0.0/12")
+			},
+			then: resetFile,
+		},
+	}
+}
+
+func commandIncidents() []incident {
+	var running *exec.Cmd
+	return []incident{
+		{
+			name: "a command is running", finding: health.CommandRunning,
+			cause: func(s *site) {
+				running = s.command(s.t.Context(), haRestart, "-f", "cluster.yaml", "--yes")
+				s.must(running.Start())
+			},
+			byHand: func(s *site) { s.must(running.Wait()) },
+		},
+		{
+			name: "scheduled backups have stopped", finding: health.BackupMissing,
+			cause: func(s *site) {
+				s.backup(0, "schedule", "--every=1h")
+				s.sh(guide[0], "k0s kubectl annotate --overwrite etcdmember "+guide[1]+" "+kube.LastBackupAnnotation+"=2020-01-01T00:00:00Z")
+			},
+			then: func(s *site) { s.backup(0, "unschedule") },
+		},
+		{
+			name: "a restore was interrupted", finding: health.RestoreUnfinished,
+			cause: func(s *site) {
+				s.backup(0, "--output-file", "BACKUP") // the fix has this placeholder
+				s.killedAt("end-operations", haRecover, "--from-backup", "BACKUP", replaceLab)
+			},
+		},
+	}
 }

@@ -24,11 +24,11 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/test/terminal"
 )
 
-// incident is a way in which a healthy control plane breaks. It has three plain controllers and HAProxy.
+// incident is a way in which a healthy cluster breaks.
 type incident struct {
 	name    string
-	finding health.ID   // the only one that ha status may report
-	cause   func(*site) // breaks the control plane
+	finding health.ID   // the only one that ha status may report; empty if the cause has its own checks
+	cause   func(*site) // breaks the cluster
 	// byHand is what a person does before the commands of the fix, if the fix has an instruction.
 	byHand func(*site)
 	// otherwise says that the first fix isn't possible, so the test uses the finding's other one.
@@ -37,29 +37,27 @@ type incident struct {
 	then func(*site)
 }
 
-// incidents returns the rows of all areas.
-func incidents() []incident {
-	return slices.Concat(
-		hostIncidents(),
-		componentIncidents(),
-		etcdIncidents(),
-		balancerIncidents(),
-		restartIncidents(),
-		addressIncidents(),
-	)
+// TestIncidents proves that the advice of ha status works. Each row breaks a healthy cluster, expects one finding, runs its
+// fix exactly as `ha status -o json` gives it, and expects a healthy cluster with all its data.
+func TestIncidents(t *testing.T) {
+	surviveAll(t, []string{"guide"}, resetFile, slices.Concat(
+		hostIncidents(), componentIncidents(), etcdIncidents(), balancerIncidents(), restartIncidents(), addressIncidents(),
+		fileIncidents(), commandIncidents()))
+	surviveAll(t, []string{"guide", secondBalancer, worker1, worker2}, resetNodesFile, slices.Concat(
+		kubeletIncidents(), nodeIncidents(), failoverIncidents(), rolloutIncidents()))
 }
 
-// TestIncidents proves that the advice of ha status works. Each row breaks a healthy control plane, expects one
-// finding, runs its fix exactly as `ha status -o json` gives it, and expects a healthy control plane with all its data.
-// The rows share a lab, until one of them fails.
-func TestIncidents(t *testing.T) {
+// surviveAll runs rows on a lab with these hosts. They share it until one of them fails.
+func surviveAll(t *testing.T, hosts []string, writeFile func(*site), rows []incident) {
 	var shared *site
-	for _, row := range incidents() {
+	for i, row := range rows {
 		passed := t.Run(row.name, func(sub *testing.T) {
 			if shared == nil {
-				shared = newSite(t, "guide")
-				shared.in(sub).write(clusterFile{members: controller(guide...)})
-				shared.in(sub).mustInit()
+				shared = newSite(t, hosts...)
+				s := shared.in(sub)
+				writeFile(s)
+				s.keepSnapshot(s.awaitFinding(health.NoControlPlane))
+				s.mustInit()
 			}
 			s := shared.in(sub)
 			defer func() {
@@ -69,7 +67,7 @@ func TestIncidents(t *testing.T) {
 			}()
 			s.survive(row)
 		})
-		if !passed && shared != nil {
+		if (!passed || i == len(rows)-1) && shared != nil {
 			shared.must(shared.Down(t.Context()))
 			shared = nil
 		}
@@ -81,9 +79,27 @@ func (s *site) survive(row incident) {
 	proof := fmt.Sprintf("before-%d", time.Now().Unix())
 	s.createObject(proof)
 	row.cause(s)
+	if row.finding != "" {
+		s.followAdvice(row)
+	}
+	if row.then != nil {
+		row.then(s)
+	}
+	s.awaitFinding("")
+	s.eventually("the user's kubeconfig reads the data from before the incident", func(ctx context.Context) error {
+		list, err := s.api().Client.CoreV1().ConfigMaps(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{})
+		isProof := func(object corev1.ConfigMap) bool { return strings.Contains(object.Name, proof) }
+		if err == nil && !slices.ContainsFunc(list.Items, isProof) {
+			err = errors.New("it's lost")
+		}
+		return err
+	})
+}
+
+func (s *site) followAdvice(row incident) {
 	f := s.awaitFinding(row.finding)
 	s.t.Logf("%s:\n%v", f.ID, f)
-	s.keepSnapshot()
+	s.keepSnapshot(f)
 
 	actions := f.Fix
 	if row.otherwise {
@@ -99,18 +115,6 @@ func (s *site) survive(row incident) {
 	for _, a := range actions {
 		s.act(a)
 	}
-	if row.then != nil {
-		row.then(s)
-	}
-	s.awaitFinding("")
-	s.eventually("the user's kubeconfig reads the data from before the incident", func(ctx context.Context) error {
-		list, err := s.api().Client.CoreV1().ConfigMaps(metav1.NamespaceDefault).List(ctx, metav1.ListOptions{})
-		isProof := func(object corev1.ConfigMap) bool { return strings.Contains(object.Name, proof) }
-		if err == nil && !slices.ContainsFunc(list.Items, isProof) {
-			err = errors.New("it's lost")
-		}
-		return err
-	})
 }
 
 // awaitFinding waits until ha status reports only the finding with this ID, or none for an empty ID. A lab's disk is
@@ -151,8 +155,9 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 }
 
 // keepSnapshot saves what ha status has observed in bin/e2e-logs, for pkg/health's tests.
-func (s *site) keepSnapshot() {
-	path := filepath.Join(bin, "e2e-logs", s.t.Name()+".json")
+func (s *site) keepSnapshot(f health.Finding) {
+	test, row := filepath.Split(s.t.Name())
+	path := filepath.Join(bin, "e2e-logs", test, string(f.ID)+"."+row+".json")
 	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
 	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--request-timeout=10s").stdout), 0o644))
 }

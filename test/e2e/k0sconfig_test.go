@@ -14,7 +14,7 @@ func installFlags(m member) []string {
 	if m.labels != "" {
 		flags = append(flags, "--labels="+m.labels)
 	}
-	return flags
+	return append(flags, m.flags...)
 }
 
 // k0sConfig returns more lines for spec.k0s.config.spec. The lab has its own pod network, and its kubelets also have to run with

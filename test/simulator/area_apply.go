@@ -170,6 +170,12 @@ func (r *run) executeUpdate(action plan.Action) error {
 		})
 	case plan.ReviveAPI:
 		return inTurn(hosts, r.revive)
+	case plan.DropMember:
+		return r.dropMember(hosts[0], a.Member)
+	case plan.RestartKubelets: // the world's certificates don't expire, and its controllers' Nodes aren't deleted
+		return r.each(hosts, func(h *host) error { return r.change(h, "restart k0s", h.restart) })
+	case plan.AwaitNodes:
+		return r.each(hosts, r.awaitNode)
 	case plan.AwaitRepaired:
 		return r.each(hosts, r.awaitReady)
 	case plan.BeginMove:
@@ -284,6 +290,18 @@ func (r *run) restartFailed(h *host, write func(*host) error) error {
 		func() error { return write(h) },
 		func() error { return r.restartIf(h, check) },
 		func() error { return r.await(h, "runs etcd", func() bool { return h.etcdRuns }) })
+}
+
+func (r *run) dropMember(h *host, m etcd.Member) error {
+	check := func() error { return errors.Join(r.ask(r.seed), etcd.CanRemove(r.poll(), m.ID)) }
+	return inOrder(check,
+		func() error {
+			return r.change(h, "stop k0s, and move its data aside", func() { h.stop(); h.enabled = false; h.moveDataAside() })
+		},
+		check,
+		func() error {
+			return r.write("remove the member "+m.Name, func(s *state) { s.removeMember(s.member(m.ID)) })
+		})
 }
 
 func (r *run) revive(h *host) error {

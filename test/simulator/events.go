@@ -37,6 +37,8 @@ func betweenCommands() []event {
 		{5, (*scenario).rerun},
 		{4, (*scenario).startByHand},
 		{2, (*scenario).resetByHand},
+		{2, (*scenario).deleteData},
+		{1, (*scenario).deleteNode},
 		{4, (*scenario).editFile},
 		{2, (*scenario).markForReset},
 		{2, (*scenario).loseHost},
@@ -246,6 +248,20 @@ func (s *scenario) startByHand(c *cluster) {
 func (s *scenario) resetByHand(c *cluster) {
 	if h := s.anyHost(c); h.role != balancer && !h.off && !h.outOfService {
 		s.reset(h)
+	}
+}
+
+// deleteData stands for damaged data, too: ha apply repairs both in the same way. The user doesn't start k0s without it.
+func (s *scenario) deleteData(c *cluster) {
+	if h := pick(s, c.file.controllers); h.serves() && !h.outOfService && h.needsToken {
+		s.tell("etcd's data on %s is deleted.", h)
+		s.destroy(h, func() { h.stop(); h.data = nil })
+	}
+}
+
+func (s *scenario) deleteNode(c *cluster) {
+	if h := pick(s, c.file.workers); h != nil && !h.outOfService {
+		s.kubectl(c, []string{"delete", "node", h.name})
 	}
 }
 

@@ -25,7 +25,7 @@ func flagGroups() []flagGroup {
 		{"Flags", nil},
 		{"Drain flags", []string{
 			"skip-drain", "force", "delete-emptydir-data", "ignore-daemonsets", "disable-eviction", "pod-selector",
-			"grace-period", "skip-wait-for-delete-timeout",
+			"grace-period", "skip-wait-for-delete-timeout", "workload-timeout",
 		}},
 		{"Cluster flags", []string{"filename", "lb", "kubeconfig", "context", "cluster", "user", "data-dir"}},
 		{"SSH flags", []string{"ssh-key", "ssh-user", "ssh-port", "ssh-config"}},

@@ -135,6 +135,15 @@ func (m *Controller) Halt(ctx context.Context, checkpoint k0s.Checkpoint) error 
 	return m.K0s.Halt(ctx, checkpoint)
 }
 
+// DropMember stops and disables k0s, and moves etcd's data to a folder from k0s.KeptDataPath.
+func (m *Controller) DropMember(ctx context.Context, to string) error {
+	if err := m.ReleaseAddress(ctx); err != nil {
+		return m.At(err)
+	}
+	defer m.disconnectFromK0s()
+	return m.At(m.K0s.DropMember(ctx, to))
+}
+
 // RunIsolated runs the host's etcd without k0s, as the only member of its cluster. It stops etcd once the function use
 // has returned. If etcd stops earlier, the function's context ends.
 func (m *Controller) RunIsolated(ctx context.Context, checkpoint k0s.Checkpoint, use func(context.Context) error) error {

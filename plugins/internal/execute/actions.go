@@ -152,6 +152,14 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.RestartDown(a)
 	case plan.ReviveAPI:
 		return e.updater.ReviveAPI(a)
+	case plan.DropMember:
+		return e.updater.DropMember(a)
+	case plan.RenewKubelets:
+		return e.renewKubelets(a)
+	case plan.RestartKubelets:
+		return e.restartKubelets(a)
+	case plan.AwaitNodes:
+		return e.awaitNodes(a)
 
 	// Taking hosts out of service.
 	case plan.TakeOut:

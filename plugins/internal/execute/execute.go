@@ -290,6 +290,11 @@ func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	if err := e.confirmAdoption(ctx, p[:1]); err != nil { // the stage's checks may have found more
 		return err
 	}
+	if r := stage.Removal; r != nil {
+		if err := e.gate().AwaitCheck(ctx, e.cp, r.Name); err != nil {
+			return err
+		}
+	}
 	before := e.done.result
 	numbers := step.Numbered{
 		Observer: e.cp.Report, Before: before.Steps, After: len(p.Actions()) - len(stage.Actions),
@@ -318,7 +323,7 @@ func (e *Executor) use(stage plan.Stage) (err error) {
 	}
 	e.cp, err = e.observer.ScopeOf(stage.Scope)
 	e.lb = e.observer.LoadBalancer(e.cp)
-	e.updater = update.New(e.cp, e.lb, e.found.drift, e.Rollout.Drain)
+	e.updater = update.New(e.cp, e.lb, e.found.drift, e.Rollout.Drain, e.gate())
 	return err
 }
 

@@ -113,6 +113,12 @@ func (e *Executor) previewHosts(v *preview.Preview, action plan.Action, joining 
 		switch a := action.(type) {
 		case plan.StartControllers, plan.JoinControllers, plan.JoinWorkers:
 			v.Append(preview.Repair, h.Name, drift.Change{Where: "k0s", Text: "start it, or finish its join"})
+		case plan.RenewKubelets:
+			v.Append(preview.Repair, h.Name, drift.Change{Where: "kubelet", Text: "renew its certificate, because that has expired"})
+		case plan.RestartKubelets:
+			if h.In(a.Unregistered) {
+				v.Append(preview.Repair, h.Name, drift.Change{Where: "kubelet", Text: "restart it, because it has no Node"})
+			}
 		case plan.AddExternalAddress, plan.RepointWorkers:
 			v.Append(preview.Update, h.Name, drift.Change{Where: "address", Text: "use " + e.cp.File.LoadBalancer.Address})
 		case plan.RunHooks:

@@ -51,6 +51,11 @@ func (e *Executor) rebootHosts(a plan.RebootHosts) step.Step {
 			r := &reboot{Executor: e, goal: a.Goal, progress: a.Goal.Progress(e.cp.State), ready: readyNodes(e.cp.State)}
 			for remaining, proven := a.Hosts, false; len(remaining) > 0; {
 				batch := a.NextBatch(e.cp.State, remaining, proven)
+				if batch[0].Mark == "" { // otherwise, the workloads may need the host back first
+					if err := e.gate().Await(ctx, e.cp, plan.Names(batch.Hosts())...); err != nil {
+						return err
+					}
+				}
 				if err := r.rebootBatch(ctx, batch); err != nil {
 					return err
 				}
@@ -59,7 +64,7 @@ func (e *Executor) rebootHosts(a plan.RebootHosts) step.Step {
 				}
 				remaining, proven = remaining[len(batch):], proven || plan.IsDone(r.progress, batch[0])
 			}
-			return nil
+			return e.gate().AwaitWorkloads(ctx, e.cp)
 		},
 	}
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
 
@@ -14,6 +15,11 @@ type RolloutInputs struct {
 	Command string // runs on each host before its reboot
 	// ConfirmedReleases are the Helm releases that k0s may uninstall or downgrade without a question.
 	ConfirmedReleases []string
+}
+
+// gate returns what has to be true between two hosts.
+func (e *Executor) gate() rollout.Gate {
+	return rollout.Gate{WorkloadTimeout: e.Rollout.Drain.WorkloadTimeout, HealthCheck: e.options.HealthCheck}
 }
 
 // observeForGoal adds the facts to the state that only some goals need.

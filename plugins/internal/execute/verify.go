@@ -130,10 +130,10 @@ func (e *Executor) checkAPI(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	from, err := e.lb.Reach(ctx, api, e.cp.Seed.Conn)
+	detour, err := e.lb.Reach(ctx, api, e.cp.Seed.Conn)
 	text := "API ready at " + e.lb.Config.APIServer()
-	if from != "" {
-		text += ", but this machine can't reach it; checked from " + from
+	if detour != nil {
+		text += ", but this machine can't reach it; checked from " + detour.Via
 	}
 	return text, err
 }

@@ -3,9 +3,12 @@ package loadbalancer
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -68,12 +71,32 @@ func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddre
 	return &health.VirtualAddress{Address: address.String(), Holders: lb.Holders(ctx), Unreachable: unreachable}
 }
 
+// InvalidConfigs returns why HAProxy rejects the configuration that it would load now, by health.Host.ID.
+func (lb *LoadBalancer) InvalidConfigs(ctx context.Context) map[string]*health.Cause {
+	var mu sync.Mutex
+	causes := map[string]*health.Cause{}
+	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
+		if !h.hasService("haproxy") {
+			return nil
+		}
+		err := lb.client(h, h.certified).ValidatePresent(ctx)
+		if invalid, found := errors.AsType[*haproxy.ValidationError](err); found {
+			mu.Lock()
+			defer mu.Unlock()
+			causes[h.Entry.Conn.ID()] = machine.CauseOf(fmt.Errorf("%.500s", invalid.Output))
+		}
+		return nil // Health reports a host that doesn't respond
+	})
+	return causes
+}
+
+// headStart is how long Reach only tries from this machine. A firewall can make that attempt use up all the time.
+const headStart = time.Second
+
 // Reach requests /readyz at the address that clients use, with the credentials of a client for the same API. If this
-// machine can't reach the address, for example because of a bastion, Reach tries again from an HAProxy host, and
-// returns its name. If there's none, it uses the given controller.
-func (lb *LoadBalancer) Reach(
-	ctx context.Context, api *kube.Cluster, controller machine.Conn,
-) (from string, err error) {
+// machine can't reach the address, for example because of a bastion, Reach also tries from an HAProxy host, and returns
+// that detour. If there's no such host, it uses the given controller.
+func (lb *LoadBalancer) Reach(ctx context.Context, api *kube.Cluster, controller machine.Conn) (*health.Detour, error) {
 	ready := func(dial kube.DialFunc) error {
 		k, err := api.At(lb.Config.APIServer(), dial)
 		if err != nil {
@@ -86,8 +109,11 @@ func (lb *LoadBalancer) Reach(
 	if hosts := lb.Working(); len(hosts) > 0 {
 		other = hosts[0].Conn
 	}
-	if err = ready(nil); err != nil && ready(other.DialContext) == nil {
-		return other.Name(), nil
+	fromOther := sync.OnceValue(func() error { return ready(other.DialContext) })
+	defer time.AfterFunc(headStart, func() { _ = fromOther() }).Stop() // the result is kept
+	err := ready(nil)
+	if err == nil || fromOther() != nil {
+		return nil, err
 	}
-	return "", err
+	return &health.Detour{Via: other.Name(), Text: machine.CauseOf(err).Text, Proxy: kube.Proxy(lb.Config.APIServer())}, nil
 }

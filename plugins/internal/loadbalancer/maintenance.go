@@ -4,10 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 )
@@ -81,14 +82,6 @@ func (lb *LoadBalancer) CheckHost(ctx context.Context, h *HAProxyMachine, server
 	return err
 }
 
-// handOver stops HAProxy first, which tells its clients to connect again. If only the address moved, they'd keep waiting
-// on their open connections. HAProxy then starts again, so that commands can still change its backend servers.
-const handOver = `if [ -d /run/systemd/system ]; then
-	systemctl stop haproxy && systemctl stop keepalived && systemctl start haproxy
-else
-	rc-service haproxy stop && rc-service keepalived stop && rc-service haproxy start
-fi`
-
 // HandOver keeps a host from having the virtual address, and waits until another one has it. Without one, it does
 // nothing.
 func (lb *LoadBalancer) HandOver(ctx context.Context, h *HAProxyMachine) error {
@@ -98,7 +91,7 @@ func (lb *LoadBalancer) HandOver(ctx context.Context, h *HAProxyMachine) error {
 	if lb.isStandby(ctx, h) {
 		return h.At(h.Conn.Service(keepalivedService).Stop(ctx))
 	}
-	if err := h.Conn.Script(ctx, shell.Script(handOver)); err != nil {
+	if err := h.Conn.Script(ctx, keepalived.HandOver(append([]netip.Addr{lb.VirtualAddress()}, lb.Kept...))); err != nil {
 		return h.At(err)
 	}
 	return lb.awaitHolder(ctx, lb.VirtualAddress().String())

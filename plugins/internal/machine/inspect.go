@@ -135,7 +135,7 @@ func (m *Machine) InspectWorker(ctx context.Context) error {
 	if err != nil || len(ca) == 0 {
 		return err
 	}
-	m.readNodeName(ctx, kubeconfig, ca)
+	m.readCertificate(ctx, kubeconfig, ca)
 	m.kubelet.ca, err = kube.Fingerprint(ca)
 	return err
 }

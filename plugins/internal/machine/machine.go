@@ -95,16 +95,17 @@ type Machine struct {
 
 	Restarted time.Time // when RestartK0s or StartK0s last succeeded, on the host's clock
 
-	kubelet      kubelet // of a worker; other packages read it from the state
+	kubelet      kubelet // other packages read it from the state
 	namesake     bool    // another controller has the same hostname
 	hooksPending bool    // see health.Unfinished
 }
 
-// kubelet is what the kubeconfig of a worker's kubelet says. It's zero if the worker hasn't joined.
+// kubelet is what the kubeconfig of a kubelet says. It's zero if the kubelet hasn't joined. For a controller, only the
+// certificate is known.
 type kubelet struct {
-	server string // URL of the API
-	ca     string // fingerprint of the CA that it trusts
-	node   string // the Node in its certificate, signed by that CA
+	server      string               // URL of the API
+	ca          string               // fingerprint of the CA that it trusts
+	certificate kube.NodeCertificate // signed by that CA
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

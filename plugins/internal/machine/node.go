@@ -17,10 +17,22 @@ import (
 // A worker can lie twice: its host can report any hostname, address and machine ID, and so can its Node. Only the
 // Node's name is certain, because the cluster's CA has signed it in the kubelet's client certificate.
 
-// readNodeName finds the name of the Node that the host has the credentials for. Without them, it stays unknown.
-func (m *Machine) readNodeName(ctx context.Context, kubeconfig, ca []byte) {
+// readCertificate finds the Node that the host has the credentials for. Without them, it stays unknown.
+func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
 	if credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig); err == nil {
-		m.kubelet.node = kube.CertifiedNode(credentials, ca)
+		m.kubelet.certificate = kube.CertifiedNode(credentials, ca)
+	}
+}
+
+// InspectKubelet reads the certificate of a controller's kubelet, if its service runs one. That's only needed for repairs,
+// so a failure isn't an error.
+func (m *Machine) InspectKubelet(ctx context.Context) {
+	if m.kubelet = (kubelet{}); !(&k0s.Status{Args: m.Facts.K0sArgs}).EnablesWorker() {
+		return
+	}
+	kubeconfig, _ := m.K0s.KubeletKubeconfig(ctx)
+	if ca, err := kube.AuthorityOf(kubeconfig); err == nil {
+		m.readCertificate(ctx, kubeconfig, ca)
 	}
 }
 
@@ -62,10 +74,10 @@ func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {
 		func(n kube.Node) bool { return hasAddressOf(n, m.Entry) && (!m.Inspected || n.Name == m.KubeletName()) },
 	}
 	switch {
-	case m.kubelet.node != "":
-		ways = []func(kube.Node) bool{named(m.kubelet.node)}
 	case m.Inspected && m.Entry.IsController():
 		ways = []func(kube.Node) bool{named(m.KubeletName())}
+	case m.kubelet.certificate.Node != "":
+		ways = []func(kube.Node) bool{named(m.kubelet.certificate.Node)}
 	}
 	for _, isOwn := range ways {
 		if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !isOwn(n) }); len(own) == 1 {

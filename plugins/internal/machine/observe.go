@@ -3,6 +3,7 @@ package machine
 import (
 	"context"
 	"errors"
+	"path"
 	"slices"
 	"strings"
 
@@ -20,7 +21,10 @@ func (m *Machine) Observed() health.Host {
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
-		h.Unfinished.Hooks = m.hooksPending
+		h.Unfinished.Hooks, h.Kubelet = m.hooksPending, m.kubelet.certificate
+		if h.Kubelet.Node != "" && h.Kubelet.Node != m.KubeletName() {
+			h.Renamed = m.KubeletName()
+		}
 	}
 	if m.Inspected && m.Entry.IsController() { // other hosts could claim the name of one
 		h.Name = m.Name()
@@ -43,6 +47,18 @@ func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) hea
 	return w
 }
 
+// Checkup looks at the host's disks, and for the files that k0s needs to start. Those are its binary and these ones.
+func (m *Machine) Checkup(ctx context.Context, needed []config.NeededFile) (k0s.Checkup, error) {
+	var files []string
+	if args := m.Facts.K0sArgs; len(args) > 0 && path.IsAbs(args[0]) { // OpenRC's arguments lack the binary
+		files = append(files, args[0])
+	}
+	for _, file := range needed {
+		files = append(files, file.Path)
+	}
+	return m.K0s.Checkup(ctx, m.Conn, files)
+}
+
 // TrustsOtherCA reports whether a worker's kubelet trusts another cluster's CA, even if the rest of its inspection has
 // failed.
 func (m *Machine) TrustsOtherCA(id health.Identity) bool {
@@ -60,8 +76,13 @@ func Observed(conn config.Connection, facts *host.Facts, problem error) health.H
 	}
 	h.Addresses, h.InitSystem = facts.Addresses, facts.InitSystem
 	h.ClockOffset, h.ClockOffsetError = facts.ClockOffset, facts.ClockOffsetError
-	if facts.DiskFreeData > 0 {
-		h.Disk = &k0s.Disk{Path: "/var/lib", Free: facts.DiskFreeData}
+	if facts.DiskFreeData != nil {
+		h.Disk = &k0s.Disk{Path: "/var/lib", Free: *facts.DiskFreeData}
+	}
+	for _, service := range []string{"haproxy", "keepalived"} {
+		if facts.Services[service] == "active" && slices.Contains(facts.Disabled, service) {
+			h.NotAtBoot = append(h.NotAtBoot, service)
+		}
 	}
 	return h
 }

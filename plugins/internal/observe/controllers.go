@@ -83,7 +83,7 @@ func (o *Controllers) observeEach(ctx context.Context, hosts []*controller,
 		observing.Go(func() {
 			defer cancelAPI[i](nil)
 			if m.Inspected && id.HasCA(m.found.CA) {
-				o.observeK0s(ctx, all[i], func() (ready, agents *health.Cause) { return o.observeAPI(apiCtx, m, ifReady) })
+				o.observeK0s(ctx, all[i], func() *health.Cause { return o.observeAPI(apiCtx, m, ifReady) })
 			}
 		})
 	}
@@ -138,13 +138,13 @@ func witnessAmong(all []*observation) *observation {
 }
 
 // observeK0s adds the state of k0s on a reachable controller, except for what etcd knows.
-func (o *Controllers) observeK0s(ctx context.Context, m *observation, observeAPI func() (ready, agents *health.Cause)) {
+func (o *Controllers) observeK0s(ctx context.Context, m *observation, observeAPI func() *health.Cause) {
 	c := &m.state
 	c.Components, c.Missing = m.Components(m.Facts)
 	ctx, cancel := o.settings.WithRequestTimeout(ctx)
 	defer cancel()
 	var asking sync.WaitGroup
-	asking.Go(func() { c.API, c.Konnectivity = observeAPI() })
+	asking.Go(func() { c.API = observeAPI() })
 	asking.Go(func() { c.Workloads = m.observeWorkloads(ctx) })
 	state, err := m.K0s.State(ctx, cli.LockPath)
 	asking.Wait()
@@ -168,21 +168,18 @@ func (m *controller) observeWorkloads(ctx context.Context) health.Workloads {
 	return w
 }
 
-func (o *Controllers) observeAPI(ctx context.Context, m *controller,
-	ifReady func(*kube.Cluster)) (ready, agents *health.Cause) {
+// observeAPI returns why the controller's API server isn't ready.
+func (o *Controllers) observeAPI(ctx context.Context, m *controller, ifReady func(*kube.Cluster)) *health.Cause {
 	ctx, cancel := o.settings.WithRequestTimeout(ctx)
 	defer cancel()
 	k, err := m.API(ctx)
-	if err != nil {
-		return machine.CauseOf(err), nil
+	if err == nil {
+		err = m.Ready(ctx)
 	}
-	var asking sync.WaitGroup
-	asking.Go(func() { agents = machine.CauseOf(k.CheckKonnectivity(ctx)) })
-	if ready = machine.CauseOf(m.Ready(ctx)); ready == nil {
+	if err == nil {
 		ifReady(k)
 	}
-	asking.Wait()
-	return ready, agents
+	return machine.CauseOf(err)
 }
 
 // observeFrom checks the API server of a controller that SSH can't reach, from another one.

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -55,7 +57,12 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	var measured map[string]*etcd.Performance
 	var balancers []health.LoadBalancer
 	var pending []string
-	var reach error
+	var checked map[string]k0s.Checkup
+	var probes map[string]health.Probes
+	var invalid map[string]*health.Cause
+	var pods []kube.SystemPod
+	var detour *health.Detour
+	var reach, podsUnknown error
 	var asking sync.WaitGroup
 	ask := func(question func(context.Context)) {
 		asking.Go(func() {
@@ -67,10 +74,16 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	ask(func(ctx context.Context) { measured = performance(ctx, cp.Settings, cp.Controllers()) })
 	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
 	ask(func(ctx context.Context) { pending = pendingReboots(ctx, cp.Hosts(), lb.Hosts) })
+	ask(func(ctx context.Context) { checked = checkups(ctx, cp) })
+	ask(func(ctx context.Context) { invalid = lb.InvalidConfigs(ctx) })
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) {
-		ask(func(ctx context.Context) { objects = Objects(ctx, ready) })
+		ask(func(limited context.Context) {
+			objects = Objects(limited, ready)
+			probes = probeKubelets(ctx, cp, objects.Nodes)
+		})
+		ask(func(ctx context.Context) { pods, podsUnknown = ready.FailingSystemPods(ctx) })
 		if !lb.Config.None {
-			ask(func(ctx context.Context) { _, reach = lb.Reach(ctx, ready, cp.Controllers()[0].Conn) })
+			ask(func(ctx context.Context) { detour, reach = lb.Reach(ctx, ready, cp.Controllers()[0].Conn) })
 		}
 	})
 	s.Route = cp.State.Route
@@ -82,24 +95,29 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	if user := o.Options.UserAPI(); user != nil && objects == unknown { // SSH may be all that fails
 		ask(func(ctx context.Context) { objects = Objects(ctx, user) })
 		asking.Wait()
+	} else if user != nil && detour != nil { // the kubeconfig may have a tunnel, or a proxy of its own
+		ask(func(ctx context.Context) { detour.Unneeded = user.Ready(ctx) == nil })
+		asking.Wait()
 	}
 
+	objects.FailingPods, objects.Unknown = pods, cmp.Or(objects.Unknown, machine.CauseOf(podsUnknown))
+	s.Endpoint.Detour = detour
 	s.Selection, s.Objects, s.Admins = o.Options.Selection(), objects, o.Options.Admins(s.CA())
 	s.Address, s.Endpoint.Balancers, s.Endpoint.Reach = o.Options.Address(lb.Config), balancers, machine.CauseOf(reach)
 	for i, b := range balancers {
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {
 			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"
 		}
-		balancers[i].NeedsReboot = slices.Contains(pending, b.Target)
+		balancers[i].NeedsReboot, balancers[i].Invalid = slices.Contains(pending, b.Target), invalid[b.ID]
 		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
 	}
 	for i, c := range s.Controllers {
-		s.Controllers[i].Performance = measured[c.Name]
-		s.Controllers[i].NeedsReboot = slices.Contains(pending, c.Target)
+		s.Controllers[i].Performance, s.Controllers[i].Kubelets = measured[c.Name], probes[c.ID]
+		s.Controllers[i].NeedsReboot, s.Controllers[i].Checkup = slices.Contains(pending, c.Target), checked[c.ID]
 	}
 	for _, m := range o.workers {
 		w := m.ObservedWorker(objects.Nodes, lb.Config)
-		w.NeedsReboot = slices.Contains(pending, w.Target)
+		w.NeedsReboot, w.Checkup = slices.Contains(pending, w.Target), checked[w.ID]
 		s.Workers = append(s.Workers, w)
 	}
 	s.DropRemoved()

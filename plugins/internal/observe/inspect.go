@@ -195,6 +195,7 @@ func (m *controller) identify(ctx context.Context) error {
 		func(ctx context.Context) (err error) { c.CA, err = m.readCA(ctx); return err },
 		func(ctx context.Context) (err error) { c.EtcdData, err = m.K0s.HasEtcdData(ctx); return err },
 		func(ctx context.Context) (err error) { hasToken, err = m.K0s.HasToken(ctx); return err },
+		func(ctx context.Context) error { m.InspectKubelet(ctx); return nil },
 		func(ctx context.Context) error { mayHaveCheckpoint = m.K0s.MayHaveCheckpoint(ctx); return nil })
 	if err == nil && mayHaveCheckpoint && c.CA != "" {
 		c.Unfinished.Checkpoint, err = m.K0s.Checkpoint(ctx, c.CA)

@@ -2,6 +2,7 @@ package options
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/pflag"
 	"k8s.io/apimachinery/pkg/labels"
@@ -18,7 +19,7 @@ type DrainFlags struct {
 
 // NewDrainFlags returns the defaults.
 func NewDrainFlags() DrainFlags {
-	return DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true}}
+	return DrainFlags{Drain: node.Options{GracePeriod: -1, IgnoreDaemonSets: true, WorkloadTimeout: 5 * time.Minute}}
 }
 
 // AddDrainFlags adds the flags to a command.
@@ -32,16 +33,27 @@ func (o *DrainFlags) AddDrainFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.Drain.DeleteEmptyDirData, "delete-emptydir-data", false,
 		"also delete pods with data in emptyDir volumes")
 	flags.BoolVar(&o.Drain.DisableEviction, "disable-eviction", false,
-		"delete pods regardless of PodDisruptionBudgets")
+		"delete pods regardless of PodDisruptionBudgets, which risks outages")
 	flags.StringVar(&o.Drain.PodSelector, "pod-selector", "", "only drain pods with these labels: KEY=VALUE,...")
 	flags.IntVar(&o.Drain.SkipWait, "skip-wait-for-delete-timeout", 0,
 		"don't wait for pods that were deleted more than this many seconds ago")
+	flags.DurationVar(&o.Drain.WorkloadTimeout, "workload-timeout", o.Drain.WorkloadTimeout,
+		"how long evicted workloads may take to recover; 0 doesn't wait for them")
+}
+
+// AddRolloutFlags adds the flags of commands that go through several hosts.
+func (o *Options) AddRolloutFlags(flags *pflag.FlagSet) {
+	flags.StringVar(&o.HealthCheck, "health-check", "", "shell `command` on this machine that has to succeed before each host")
+	flags.UintVar(&o.BatchSize, "batch-size", 0, "number of workers to interrupt at the same time (default 10%)")
 }
 
 // Validate checks the flags.
 func (o *DrainFlags) Validate() error {
 	if _, err := labels.Parse(o.Drain.PodSelector); err != nil {
 		return fmt.Errorf("--pod-selector: %w: write it as KEY=VALUE, with commas between several", err)
+	}
+	if o.Drain.WorkloadTimeout < 0 {
+		return fmt.Errorf("--workload-timeout=%s: must not be negative", o.Drain.WorkloadTimeout)
 	}
 	return nil
 }

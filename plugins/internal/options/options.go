@@ -35,6 +35,8 @@ type Options struct {
 	Verbose       bool          // show the commands that run on the hosts
 	Parallel      int           // number of hosts to work on at the same time
 	Timeout       time.Duration // for each condition that the command waits for
+	HealthCheck   string        // the user's command; see rollout.Gate
+	BatchSize     uint          // of workers; 0 for the cluster file's percentage
 
 	// RequestTimeout is how long a host, an etcd member or an API server may take to respond.
 	RequestTimeout time.Duration
@@ -208,7 +210,7 @@ func (o *Options) NewSettings(reporter *report.Reporter) *machine.Settings {
 func (o *Options) PlanOptions() health.Options {
 	c := o.Cluster.Cluster
 	options := health.Options{
-		WorkerPercent: c.Concurrency.WorkerDisruptionPercent, MaxWorkers: c.Concurrency.Limit,
+		WorkerPercent: c.Concurrency.WorkerDisruptionPercent, MaxWorkers: c.Concurrency.Limit, BatchSize: int(o.BatchSize),
 		Taint: c.EvictTaint.Taint, TaintsControllers: c.EvictTaint.ControllerWorkers, HasManifests: len(o.Cluster.Manifests) > 0,
 	}
 	if o.flags.Changed("parallel") {

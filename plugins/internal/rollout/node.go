@@ -30,9 +30,13 @@ func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.S
 			if err != nil {
 				return nil, err
 			}
-			pods, err := d.Pods(ctx)
+			pods, budgets, err := d.Pods(ctx)
 			if err != nil {
 				return nil, err
+			}
+			for _, budget := range budgets { // an operator may lift its own once the Node is cordoned, as Longhorn does
+				cp.Report.Warn("the PodDisruptionBudget " + budget + " allows no eviction now: unless that changes, the " +
+					"drain times out. To be safe, start more replicas first")
 			}
 			lines := []string{"cordon " + name}
 			if options.Taint != "" {
@@ -52,7 +56,7 @@ func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.S
 				return err
 			}
 			if err := d.Drain(ctx, cp.Timeout); err != nil {
-				return fmt.Errorf("%w: see --timeout, --disable-eviction and --skip-drain", err)
+				return err
 			}
 			cp.Report.Host(d.Name).Done("drained")
 			return nil
@@ -62,7 +66,10 @@ func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.S
 			if err != nil {
 				return err
 			}
-			return d.Uncordon(ctx)
+			if err := d.Uncordon(ctx); err != nil {
+				return fmt.Errorf("%w: fix that, and run `%s`", err, cp.Selection.Suggest("kubectl ha maintenance end "+name))
+			}
+			return nil
 		},
 	}
 }

@@ -132,17 +132,23 @@ func (r *Rollout) takeOut(run context.Context) []step.Step {
 
 // putBack returns the steps after the change.
 func (r *Rollout) putBack() []step.Step {
-	h := r.Host
+	h, uncordon, uncordoned := r.Host, r.Host.Drain.Undo, error(nil)
+	if uncordon != nil && h.StopTraffic.Undo != nil { // clients need a controller, even if a webhook keeps its Node cordoned
+		uncordon = func(ctx context.Context) error {
+			uncordoned = h.Drain.Undo(ctx)
+			return ctx.Err()
+		}
+	}
 	steps := slices.Concat(h.Await, []step.Step{
 		{Run: r.reach(updated)},
-		{Run: h.Drain.Undo},
+		{Run: uncordon},
 		{Title: "sending traffic to it", Run: h.StopTraffic.Undo},
 		{Run: r.mark("")},
 	})
 	for _, s := range slices.Backward(r.Change.Prepare) {
 		steps = append(steps, step.Step{Run: s.Undo})
 	}
-	return steps
+	return append(steps, step.Step{Run: func(context.Context) error { return uncordoned }})
 }
 
 // preparations returns the steps in Change.Prepare. After a failure, their Undo functions only run if the host works.

@@ -75,6 +75,7 @@ func TestMarkedHostOnlyGetsWorkIfItWorks(t *testing.T) {
 		"refused later":     {[]int{6}, broken, "check mark pause hand-over drain write check " + back, true, false},
 		"the change broke":  {[]int{5, 6}, broken, "check mark pause hand-over drain write await", true, true},
 		"canceled":          {[]int{4}, context.Canceled, "check mark pause hand-over drain", false, false},
+		"can't uncordon":    {[]int{9}, broken, out + back, true, false},
 		"it doesn't return": {[]int{8}, broken, out + "await", true, false},
 	} {
 		ctx, do, did := recorder(t, c.failing, c.err)

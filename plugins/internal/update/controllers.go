@@ -46,6 +46,9 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 				return err
 			}
 			for i, u := range updates {
+				if err := r.awaitTurn(ctx, u); err != nil {
+					return withRest(err, updates[i:])
+				}
 				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})
 				attempt := newAttempt(cp, u, nodes)
 				restart.Host.Drain = attempt.drainForRole(u.In(a.Drain), r.drain.WithTaint(string(a.Taint)))
@@ -89,6 +92,9 @@ func (r *Updater) RestartControllers(a plan.RestartControllers) step.Step {
 	cp := r.cp
 	return step.Step{Run: func(ctx context.Context) error {
 		for _, m := range cp.FindAll(a.Hosts) {
+			if err := r.gate.AwaitCheck(ctx, cp, m.Name()); err != nil {
+				return err
+			}
 			restart := rollout.Restart(cp, m, r.lb.Pause(cp, m), step.Step{})
 			restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
 			if before := m.OwnNode(cp.State.Objects.Nodes); before != nil {

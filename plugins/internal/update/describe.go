@@ -50,6 +50,8 @@ func (r *Updater) Preview(v *preview.Preview, stage plan.Stage) {
 			if _, changes := a.(plan.RestartFailed); changes {
 				change(preview.Repair, drift.Changed(r.repairs(a.Describe().Hosts)))
 			}
+		case plan.DropMember:
+			repair(a.Hosts, "etcd", "replace its member, because its data is damaged or missing. Its pods keep running")
 		case plan.ReviveAPI:
 			repair(a.Hosts, "k0s", "restore the settings from before the interrupted update, because the API is down")
 		case plan.UpdateNodes:

@@ -16,6 +16,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine/machinetest"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe/observetest"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 const cp1, cp2, cp3, previous = "10.10.0.2", "10.10.1.2", "10.10.2.2", "10.10.9.9"
@@ -77,7 +78,7 @@ func TestFindAndCheckMoves(t *testing.T) {
 			client, dynamic := kubetest.New()
 			hosts := observetest.New(t, w, e, &kube.Cluster{Client: client, Dynamic: dynamic})
 			cp, state := hosts.Scope(), hosts.State()
-			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp, plan.Apply{}, nil), node.Options{})
+			r := New(cp, hosts.LoadBalancer(cp), Compare(t.Context(), cp, plan.Apply{}, nil), node.Options{}, rollout.Gate{})
 			setUpHAProxy := plan.Make(state, plan.Apply{})[0]
 			p := plan.Make(plan.After(state, setUpHAProxy.Actions...), plan.Apply{})
 			a, moves := plan.Find[plan.MoveMembers](p)

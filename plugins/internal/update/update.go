@@ -19,6 +19,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/k0sconfig"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 )
 
 // Updater has the checks and steps of one stage.
@@ -27,12 +28,14 @@ type Updater struct {
 	lb      *loadbalancer.LoadBalancer
 	drift   *drift.Drift
 	drain   node.Options
+	gate    rollout.Gate
 	release *machine.Release // set by CheckRelease
 }
 
 // New returns an updater for the hosts of a stage, which was planned from the result of Compare.
-func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, drain node.Options) *Updater {
-	return &Updater{cp: cp, lb: lb, drift: d, drain: drain}
+func New(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, d *drift.Drift, drain node.Options,
+	gate rollout.Gate) *Updater {
+	return &Updater{cp: cp, lb: lb, drift: d, drain: drain, gate: gate}
 }
 
 // Compare compares all reachable hosts with the cluster file, and adds the result to the state. It changes nothing on

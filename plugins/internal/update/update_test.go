@@ -1,15 +1,11 @@
 package update
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
@@ -74,30 +70,26 @@ func TestInBatches(t *testing.T) {
 		"it only fails later":       {200, "", "w5", []int{1, 20}},
 		"the first one isn't tried": {200, "w0", "w1", []int{1, 1}},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			var workers []*drift.Update
-			for i := range c.workers {
-				workers = append(workers, newWorker(fmt.Sprint("w", i)))
-			}
-			var mu sync.Mutex
-			sizes, start := make([]int, c.workers), time.Now()
-			err := inBatches(t.Context(), workers, max(1, c.workers/10), func(_ context.Context, u *drift.Update) error {
-				mu.Lock()
-				sizes[time.Since(start)/time.Second]++
-				mu.Unlock()
-				time.Sleep(time.Second)
+		var workers []*drift.Update
+		for i := range c.workers {
+			workers = append(workers, newWorker(fmt.Sprint("w", i)))
+		}
+		var sizes []int
+		err := inBatches(workers, max(1, c.workers/10), func(batch []*drift.Update) (err error) {
+			sizes = append(sizes, len(batch))
+			for _, u := range batch {
 				switch u.Name() {
 				case c.skipped:
 					u.Problem = machinetest.ErrBroken
 				case c.broken:
-					return machinetest.ErrBroken
+					err = machinetest.ErrBroken
 				}
-				return nil
-			})
-			if sizes = slices.DeleteFunc(sizes, func(n int) bool { return n == 0 }); !slices.Equal(sizes, c.want) || (err == nil) != (c.broken == "") {
-				t.Errorf("%s: got %v, %v", name, sizes, err)
 			}
+			return err
 		})
+		if !slices.Equal(sizes, c.want) || (err == nil) != (c.broken == "") {
+			t.Errorf("%s: got %v, %v", name, sizes, err)
+		}
 	}
 }
 

@@ -49,26 +49,47 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 			if err != nil {
 				return err
 			}
-			return inBatches(ctx, r.updates(a.Hosts), a.BatchSize, func(ctx context.Context, u *drift.Update) error {
+			update := func(ctx context.Context, u *drift.Update) error {
 				worker := newAttempt(r.cp, u, nodes)
 				if err := r.updateWorker(ctx, worker, u.In(a.Drain), a.Taint); err != nil || !worker.Applied {
 					return err
 				}
 				return r.markRestarted(ctx, worker.node.Name, a.Marked)
+			}
+			err = inBatches(r.updates(a.Hosts), a.BatchSize, func(batch []*drift.Update) error {
+				if err := r.awaitTurn(ctx, batch...); err != nil {
+					return err
+				}
+				return host.Each(ctx, batch, 0, update)
 			})
+			if err != nil || len(a.Drain) == 0 {
+				return err
+			}
+			return r.gate.AwaitWorkloads(ctx, r.cp)
 		},
 	}
 }
 
+// awaitTurn waits until these hosts may be interrupted. That doesn't apply to a host whose update was interrupted, because
+// the workloads may need it back first.
+func (r *Updater) awaitTurn(ctx context.Context, hosts ...*drift.Update) error {
+	var names []string
+	for _, u := range hosts {
+		if names = append(names, u.Name()); u.Service.Interrupted {
+			return nil
+		}
+	}
+	return r.gate.Await(ctx, r.cp, names...)
+}
+
 // inBatches calls update for the workers, and stops after a batch with an error. Until the new settings work on one
 // worker, each batch has a single worker. A worker that update skips doesn't stop the run.
-func inBatches(ctx context.Context, workers []*drift.Update, batchSize int,
-	update func(context.Context, *drift.Update) error) error {
+func inBatches(workers []*drift.Update, batchSize int, update func(batch []*drift.Update) error) error {
 	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Problem == nil })
 	for size := 1; len(rest) > 0; {
 		batch := rest[:min(size, len(rest))]
 		rest = rest[len(batch):]
-		if err := host.Each(ctx, batch, 0, update); err != nil {
+		if err := update(batch); err != nil {
 			return withRest(err, rest)
 		}
 		if batch[0].Problem == nil {

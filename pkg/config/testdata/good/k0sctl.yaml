@@ -22,6 +22,7 @@ spec:
       kubeletRootDir: /srv/kubelet
       environment:
         HTTPS_PROXY: http://proxy.site-a.example:3128
+        NO_PROXY: 10.0.0.0/8,192.168.0.0/16,.site-a.example
         RETRIES: 3
       uploadBinary: yes
       k0sBinaryPath: ./k0s

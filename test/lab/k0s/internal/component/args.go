@@ -75,7 +75,6 @@ func APIServer(v *vars.Vars, config *clusterconfig.Config, reconcileEndpoints bo
 		"etcd-cafile":                             v.Cert("etcd/ca"),
 		"etcd-certfile":                           v.Cert("apiserver-etcd-client"),
 		"etcd-keyfile":                            v.Key("apiserver-etcd-client"),
-		"kubelet-certificate-authority":           v.Cert("ca"),
 		"kubelet-client-certificate":              v.Cert("apiserver-kubelet-client"),
 		"kubelet-client-key":                      v.Key("apiserver-kubelet-client"),
 		"kubelet-preferred-address-types":         "InternalIP,ExternalIP,Hostname",

@@ -49,6 +49,7 @@ func (k *Kubelet) Start() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	k.cancel, k.done = cancel, make(chan struct{})
 	k.Log.Info("simulated kubelet started", "node", k.Spec.Name, "server", config.Host)
+	go func() { k.Log.Info("no longer serving port 10250", "err", k.serve(ctx)) }()
 	go func() {
 		defer close(k.done)
 		k.run(ctx)

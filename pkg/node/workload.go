@@ -1,0 +1,223 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/kubernetes"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+	"k8s.io/kubectl/pkg/util/podutils"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// workload is an object that replaces its pods, such as a Deployment, a StatefulSet, or an operator's own kind.
+type workload struct {
+	Namespace string `json:"namespace"`
+	Kind      string `json:"kind"`
+	Name      string `json:"name"`
+}
+
+func (w workload) String() string { return w.Kind + " " + w.Namespace + "/" + w.Name }
+
+// workloadOf returns the workload of a pod. Jobs don't count, because their pods end by themselves.
+func workloadOf(pod *corev1.Pod) (workload, bool) {
+	owner := metav1.GetControllerOf(pod)
+	if owner == nil || owner.Kind == "Job" {
+		return workload{}, false
+	}
+	w := workload{pod.Namespace, owner.Kind, owner.Name}
+	// A Deployment names its ReplicaSets like this, and replaces them in an update.
+	if name, found := strings.CutSuffix(w.Name, "-"+pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]); found {
+		w.Kind, w.Name = "Deployment", name
+	}
+	return w, true
+}
+
+// replicas is the state of a workload.
+type replicas struct {
+	pods     []corev1.Pod // without those that are being deleted
+	desired  *int32       // nil for an operator's kind
+	minReady int32        // seconds for which a pod has to be ready until it's available
+	failure  string       // why it can't create pods
+}
+
+// available counts the available pods, except for those on some Nodes.
+func (r replicas) available(except ...string) int {
+	count := 0
+	for _, pod := range r.pods {
+		if podutils.IsPodAvailable(&pod, r.minReady, metav1.Now()) && !slices.Contains(except, pod.Spec.NodeName) {
+			count++
+		}
+	}
+	return count
+}
+
+// unschedulable counts the pods for which no Node has room, or the right labels.
+func (r replicas) unschedulable() int {
+	count := 0
+	for _, pod := range r.pods {
+		if slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+			return c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable
+		}) {
+			count++
+		}
+	}
+	return count
+}
+
+// survey reads workloads. It lists the pods of each namespace, and the Nodes, only once.
+type survey struct {
+	client kubernetes.Interface
+	pods   map[string][]corev1.Pod
+	nodes  []corev1.Node
+}
+
+func newSurvey(ctx context.Context, client kubernetes.Interface) (*survey, error) {
+	nodes, err := client.CoreV1().Nodes().List(ctx, metav1.ListOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("listing Nodes: %w", err)
+	}
+	return &survey{client: client, pods: map[string][]corev1.Pod{}, nodes: nodes.Items}, nil
+}
+
+// inService reports whether a Node exists, and accepts pods.
+func (s *survey) inService(name string) bool {
+	return slices.ContainsFunc(s.nodes, func(n corev1.Node) bool { return n.Name == name && !n.Spec.Unschedulable })
+}
+
+func (s *survey) replicas(ctx context.Context, w workload) (replicas, error) {
+	if _, listed := s.pods[w.Namespace]; !listed {
+		list, err := s.client.CoreV1().Pods(w.Namespace).List(ctx, metav1.ListOptions{})
+		if err != nil {
+			return replicas{}, fmt.Errorf("listing the pods of %s: %w", w, err)
+		}
+		s.pods[w.Namespace] = list.Items
+	}
+	r, err := s.specOf(ctx, w)
+	if apierrors.IsNotFound(err) { // the user has deleted it, or it's an operator's kind with the same name
+		return replicas{desired: new(int32(0))}, nil
+	}
+	if err != nil {
+		return r, fmt.Errorf("reading %s: %w", w, err)
+	}
+	for _, pod := range s.pods[w.Namespace] {
+		if owner, _ := workloadOf(&pod); owner == w && pod.DeletionTimestamp == nil {
+			r.pods = append(r.pods, pod)
+		}
+	}
+	return r, nil
+}
+
+// specOf returns what a workload's own object says.
+func (s *survey) specOf(ctx context.Context, w workload) (replicas, error) {
+	apps, options := s.client.AppsV1(), metav1.GetOptions{}
+	switch w.Kind {
+	case "Deployment":
+		d, err := apps.Deployments(w.Namespace).Get(ctx, w.Name, options)
+		if err != nil {
+			return replicas{}, err
+		}
+		r := replicas{desired: d.Spec.Replicas, minReady: d.Spec.MinReadySeconds}
+		for _, c := range d.Status.Conditions {
+			if c.Type == appsv1.DeploymentReplicaFailure {
+				r.failure = c.Message
+			}
+		}
+		return r, nil
+	case "StatefulSet":
+		set, err := apps.StatefulSets(w.Namespace).Get(ctx, w.Name, options)
+		if err != nil {
+			return replicas{}, err
+		}
+		return replicas{desired: set.Spec.Replicas, minReady: set.Spec.MinReadySeconds}, nil
+	case "ReplicaSet":
+		set, err := apps.ReplicaSets(w.Namespace).Get(ctx, w.Name, options)
+		if err != nil {
+			return replicas{}, err
+		}
+		return replicas{desired: set.Spec.Replicas, minReady: set.Spec.MinReadySeconds}, nil
+	}
+	return replicas{}, nil
+}
+
+// isBound reports whether no other Node could run a workload, because of its own affinity or that of its volumes.
+func (s *survey) isBound(ctx context.Context, r replicas, node string) (bool, error) {
+	for _, pod := range r.pods {
+		if pod.Spec.NodeName != node {
+			return false, nil
+		}
+		selectors, err := s.volumeSelectors(ctx, &pod)
+		if err != nil {
+			return false, err
+		}
+		own := nodeaffinity.GetRequiredNodeAffinity(&pod)
+		if slices.ContainsFunc(s.nodes, func(n corev1.Node) bool {
+			fits, _ := own.Match(&n) // the scheduler doesn't use a Node after an error either
+			for _, selector := range selectors {
+				reaches, _ := selector.Match(&n)
+				fits = fits && reaches
+			}
+			return fits && n.Name != node
+		}) {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
+// volumeSelectors returns the selectors for the Nodes that can use a pod's PersistentVolumes.
+func (s *survey) volumeSelectors(ctx context.Context, pod *corev1.Pod) ([]*nodeaffinity.LazyErrorNodeSelector, error) {
+	var selectors []*nodeaffinity.LazyErrorNodeSelector
+	core := s.client.CoreV1()
+	for _, v := range pod.Spec.Volumes {
+		if v.PersistentVolumeClaim == nil {
+			continue
+		}
+		claim, err := core.PersistentVolumeClaims(pod.Namespace).Get(ctx, v.PersistentVolumeClaim.ClaimName, metav1.GetOptions{})
+		var volume *corev1.PersistentVolume
+		if err == nil {
+			volume, err = core.PersistentVolumes().Get(ctx, claim.Spec.VolumeName, metav1.GetOptions{})
+		}
+		switch {
+		case apierrors.IsNotFound(err):
+		case err != nil:
+			return nil, fmt.Errorf("reading the volumes of pod %s/%s: %w", pod.Namespace, pod.Name, err)
+		case volume.Spec.NodeAffinity != nil && volume.Spec.NodeAffinity.Required != nil:
+			selectors = append(selectors, nodeaffinity.NewLazyErrorNodeSelector(volume.Spec.NodeAffinity.Required))
+		}
+	}
+	return selectors, nil
+}
+
+// reason says why a workload lacks pods.
+func (s *survey) reason(ctx context.Context, w workload, r replicas) string {
+	events, err := s.client.CoreV1().Events(w.Namespace).List(ctx, metav1.ListOptions{FieldSelector: "type=Warning"})
+	if err != nil { // the pods still have a status
+		events = &corev1.EventList{}
+	}
+	for _, pod := range r.pods {
+		if problem := kube.PodProblem(&pod, events.Items); problem != "" {
+			return problem
+		}
+	}
+	for _, e := range events.Items {
+		if e.InvolvedObject.Kind == w.Kind && e.InvolvedObject.Name == w.Name && e.Reason == "FailedCreate" {
+			r.failure = e.Message
+		}
+	}
+	if r.failure != "" {
+		return r.failure
+	}
+	if r.minReady > 0 {
+		return fmt.Sprint("its pods have to be ready for ", time.Duration(r.minReady)*time.Second)
+	}
+	return "it hasn't replaced them yet"
+}

@@ -1,0 +1,126 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+)
+
+// This file has the repairs of kubelets. Their hosts keep their pods and data.
+
+// renewOwnKubelets gives the kubelets of controllers new certificates. It doesn't need the API, because k0s ends on such a
+// controller, and all of them may have been off for a year.
+func (g Apply) renewOwnKubelets(s *health.Snapshot, stage *Stage) {
+	expired := withFinding(s, health.KubeletExpired)
+	due := filter(worthRepairing(s), func(c controller) bool { return expired(c) && !g.hasRepairedKubelet(c.Host) })
+	started := on(filter(due, controller.Starts))
+	stage.add(RenewKubelets{on(due)}, RestartKubelets{On: started})
+	stage.addIf(s.Etcd.HasQuorum() || len(started.Hosts) == len(s.Controllers), AwaitRepaired{On: started})
+}
+
+// repairKubelets gives the kubelets of workers new certificates, and registers deleted Nodes again.
+func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
+	stage, voters := memberStage(s)
+	if len(stage.Problems) > 0 {
+		return Stage{}, false
+	}
+	var renewed, restarted []worker
+	for _, w := range filter(s.Workers, func(w worker) bool { return !s.WorkerOutOfService(w) }) {
+		renews := needsCertificate(s, w) && s.NodeRival(w) == ""
+		if g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
+			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
+			continue
+		}
+		if renews {
+			renewed = append(renewed, w)
+		}
+		if w.Starts() && !w.Bypasses { // otherwise, the setup starts it
+			restarted = append(restarted, w)
+		}
+	}
+	unregistered := filter(voters, func(c controller) bool {
+		return s.ControllerLacksNode(c) && !c.Drift.LosesNode && !s.ControllerOutOfService(c) && !g.hasRepairedKubelet(c.Host)
+	})
+	restart := RestartKubelets{On: on(unregistered, restarted...)}
+	restart.Unregistered = on(unregistered, filter(restarted, s.WorkerLacksNode)...).Hosts
+	stage.add(RenewKubelets{on(nil, renewed...)}, restart, AwaitNodes{On: restart.On})
+	stage.Checks = []Check{WorkersUseOurServers}
+	return stage, len(stage.Actions) > 0
+}
+
+// needsCertificate reports whether a worker's kubelet has an expired certificate from this cluster's CA.
+func needsCertificate(s *health.Snapshot, w worker) bool {
+	return s.KubeletExpired(w.Host) && s.Identity().HasCA(w.CA) && !w.Leaving
+}
+
+// checkRival returns an error if a worker can't get the certificate that it needs.
+func checkRival(s *health.Snapshot, w worker) error {
+	if !needsCertificate(s, w) || s.NodeRival(w) == "" {
+		return nil
+	}
+	return leftOutError(fmt.Sprintf("%s gets no new certificate, because %s uses its Node %s: if that's this host, wait a "+
+		"minute. Otherwise, reset it with `%s`", w.ID, s.NodeRival(w), w.Kubelet.Node, w.Folders.ResetCommand()))
+}
+
+// hasRepairedKubelet keeps the command from repeating a repair that has failed.
+func (g Apply) hasRepairedKubelet(h health.Host) bool {
+	return slices.ContainsFunc(g.done.Actions(), func(a Action) bool {
+		switch a.(type) {
+		case RenewKubelets, RestartKubelets:
+			return HostOf(h).In(a.Describe().Hosts)
+		}
+		return false
+	})
+}
+
+// RenewKubelets replaces the expired client certificates of kubelets. Each gets one for the Node in its previous one. The
+// seed issues them.
+type RenewKubelets struct{ On }
+
+// Describe implements Action.
+func (a RenewKubelets) Describe() Description {
+	return a.describe("renew-kubelets", "Renew the kubelets' certificates",
+		Consequence{NoRisk, "The kubelet on %s gets a new certificate, and so has access to the cluster again.", a.Hosts})
+}
+
+func (a RenewKubelets) effect(p prediction) {
+	p.eachHost(a.Hosts, func(h *health.Host) { h.Kubelet.Expires = p.Now().Add(certificateLifetime) })
+}
+
+// RestartKubelets restarts kubelets, which makes them read their certificates and register their Nodes. Pods keep running,
+// and so does the rest of a controller.
+type RestartKubelets struct {
+	On
+	Unregistered []Host // those without a Node
+}
+
+// Describe implements Action.
+func (a RestartKubelets) Describe() Description {
+	return a.describe("restart-kubelets", "Restart the kubelets")
+}
+
+func (a RestartKubelets) effect(p prediction) {
+	p.eachHost(a.Hosts, func(h *health.Host) {
+		if h.Node == "" {
+			h.Node = h.Name
+		}
+		p.changeObjects(func(o *health.Objects) {
+			i := slices.IndexFunc(o.Nodes, func(n kube.Node) bool { return n.Name == h.Node })
+			if i < 0 {
+				o.Nodes, i = append(o.Nodes, kube.Node{Name: h.Node}), len(o.Nodes)
+			}
+			o.Nodes[i].Ready = true
+		})
+	})
+}
+
+// AwaitNodes waits until the hosts' kubelets have reported since their restart.
+type AwaitNodes struct {
+	On
+	noEffect
+}
+
+// Describe implements Action.
+func (a AwaitNodes) Describe() Description { return a.describe("await-nodes", "Wait for their Nodes") }

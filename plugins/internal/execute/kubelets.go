@@ -1,0 +1,68 @@
+package execute
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/pkg/step"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
+)
+
+// onKubelets returns a step that calls a function for the hosts of an action. It continues without workers that fail.
+func (e *Executor) onKubelets(on plan.On, run func(context.Context, *machine.Machine) error) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		return e.cp.EachHost(ctx, machine.Working(e.machines(on.Hosts)), run)
+	}}
+}
+
+func (e *Executor) renewKubelets(a plan.RenewKubelets) step.Step {
+	hosts := e.cp.State.Hosts()
+	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
+		node := hosts[slices.IndexFunc(hosts, func(h health.Host) bool { return h.ID == m.ID() && h.Kubelet.Node != "" })].Kubelet.Node
+		credentials, err := e.cp.Seed.K0s.NodeCertificate(ctx, node)
+		if err != nil {
+			return e.cp.Seed.At(err)
+		}
+		if err = m.K0s.SetKubeletCredentials(ctx, credentials); err == nil {
+			e.cp.Report.Host(m.Name()).Done("has a certificate for the Node " + node)
+		}
+		return err
+	})
+}
+
+func (e *Executor) restartKubelets(a plan.RestartKubelets) step.Step {
+	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
+		if m.In(a.Unregistered) {
+			if err := m.K0s.DeleteUnusedBridge(ctx); err != nil {
+				return err
+			}
+		}
+		if m.Entry.IsController() {
+			return m.K0s.RestartKubelet(ctx)
+		}
+		return m.RestartK0s(ctx) // k0s itself may have given up
+	})
+}
+
+func (e *Executor) awaitNodes(a plan.AwaitNodes) step.Step {
+	s := e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
+		line := e.cp.Report.Host(m.Name())
+		line.Update("waiting for its Node")
+		err := e.cp.AwaitStart(ctx, m, m.Name()+" has a ready Node", func(ctx context.Context) error {
+			nodes, err := e.cp.Nodes(ctx)
+			if n := nodeOf(nodes, m); err == nil && !n.Ready && !n.NoNetwork { // a later stage may install the network plugin
+				err = errors.New("its kubelet hasn't reported that yet")
+			}
+			return err
+		})
+		if err == nil {
+			line.Done("registered")
+		}
+		return err
+	})
+	s.ReadOnly = true
+	return s
+}

@@ -257,8 +257,12 @@ func (d *diagnosis) notRunning(c Controller) *Finding {
 	return nil
 }
 
-// damagedData matches the errors with which etcd v3.5 to v3.7 refuses its own data.
-var damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|bbolt|(invalid|open) database|corrupt|crc mismatch`)
+// damagedData matches the errors with which etcd v3.5 to v3.7 refuses its own data. otherCause matches those of them that
+// new data wouldn't solve.
+var (
+	damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|bbolt|(invalid|open) database|corrupt|crc mismatch`)
+	otherCause  = regexp.MustCompile(`(?i)\bflag\b|permission denied|no space|too many open|read-only|timeout|locked|allocate memory`)
+)
 
 func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	view, responds := d.Etcd.Views[c.MemberID]
@@ -276,7 +280,7 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	case !responds && c.API == nil: // an API server is only ready with its etcd, so a restart could cost the quorum
 		f = finding(EtcdDown, Unknown, c.Name, "etcd seems to work on "+theHosts+", but didn't respond").detail(f.Detail)
 		return new(f.fix(byHand("Try again. For a slow host, raise --request-timeout.")))
-	case !responds && damagedData.MatchString(c.LastError):
+	case !responds && damagedData.MatchString(c.LastError) && !otherCause.MatchString(c.LastError):
 		f = finding(EtcdDamaged, Problem, c.Name, "etcd's data is damaged on "+theHosts+"%s", d.quorumLoss()).detail(f.Detail)
 		return new(f.fix(d.rebuild("To get a new copy from the others", c)...))
 	case d.differs(c):

@@ -370,6 +370,10 @@ func situations() []situation {
 			s.Controllers[0].MemberID, s.Controllers[1].MemberID, s.Controllers[2].MemberID = 0, 0, 0
 		}},
 		{"etcd's data is damaged", EtcdDamaged, func(s healthy) { s.damage(0) }},
+		{"etcd has an unknown flag", EtcdDown, func(s healthy) {
+			s.failEtcd(0)
+			s.Controllers[0].LastError = "flag provided but not defined: -experimental-initial-corrupt-check"
+		}},
 		{"the data of two members is damaged", EtcdDamaged, func(s healthy) { s.damage(0); s.damage(1) }},
 		{"etcd's data was deleted", DataLost, func(s healthy) { s.stop(1); s.Controllers[1].EtcdData = false }},
 		{"a firewall blocks all members", EtcdIsolated, healthy.loseQuorum},

@@ -1,10 +1,13 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // Probes says which kubelets of ready Nodes an API server can use.
@@ -45,7 +48,7 @@ func (s *Snapshot) knowsNodes() bool {
 func (s *Snapshot) NodeRival(w Worker) string {
 	d, name := &diagnosis{Snapshot: s}, w.Kubelet.Node
 	for _, other := range s.Workers {
-		if other.ID != w.ID && other.Kubelet.Node == name {
+		if other.ID != w.ID && (other.Kubelet.Node == name || other.Node == name) {
 			return other.Target
 		}
 	}
@@ -73,7 +76,7 @@ func (d *diagnosis) expiredOwnKubelet(c Controller) *Finding {
 }
 
 func (d *diagnosis) missingNode(h Host) Finding {
-	return finding(NodeMissing, Problem, h.Name, "k0s runs on "+theHosts+", but there's no Node").
+	return finding(NodeMissing, Problem, cmp.Or(h.Kubelet.Node, h.Name), "k0s runs on "+theHosts+", but there's no Node").
 		detail("A kubelet only registers when it starts. Someone has deleted the Node, or a restore has.").
 		fix(d.command("To register it again", "apply"))
 }
@@ -105,7 +108,10 @@ func (d *diagnosis) checkSystemPods() {
 	var lines []string
 	var first string
 	for _, pod := range d.objects().FailingPods {
-		if d.node(pod.Node).Ready && !d.isExplained(pod.Node) && (pod.Crashing || d.Now().Sub(pod.Since) > podStartTime) {
+		couldRun := slices.ContainsFunc(d.Objects.Nodes, func(n kube.Node) bool {
+			return n.Ready && !d.isExplained(n.Name) && (n.Name == pod.Node || pod.Node == "" && !n.Cordoned)
+		})
+		if couldRun && (pod.Crashing || d.Now().Sub(pod.Since) > podStartTime) {
 			if lines = append(lines, fmt.Sprintf("%.300s", oneLine(pod.Problem))); first == "" {
 				first = pod.Name
 			}

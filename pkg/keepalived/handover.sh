@@ -14,7 +14,8 @@ change() {
 	done 2>/dev/null
 	return 0
 }
-trap 'change -D del' EXIT
+# After an interruption, keepalived mustn't take a running HAProxy for a stopped one.
+trap 'change -D del; ! service status haproxy >/dev/null 2>&1 || [ ! -e /run/kubectl-ha-haproxy ] || echo 0 >/run/kubectl-ha-haproxy' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 change -I add
 pause 0.5 # for the clients that have just connected

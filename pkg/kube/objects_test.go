@@ -190,10 +190,12 @@ func TestNodes(t *testing.T) {
 		{
 			Name: "cp", Addresses: []netip.Addr{netip.MustParseAddr("10.10.0.2"), netip.MustParseAddr("fd00::2")},
 			Ready: true, ControlPlane: true, Version: "v1.36.3+k0s", Labels: map[string]string{ControlPlaneLabel: ControlPlaneRole},
-			Pressure: []string{"DiskPressure"},
 		},
 		{Name: "new", Version: "v1.36.3+k0s"},
 		{Name: "worker", Version: "v1.36.3+k0s", Problem: "kubelet stopped", Labels: map[string]string{"node-role.kubernetes.io/control-plane": "true"}},
+	}
+	for i := range want {
+		want[i].Pressure = []string{"DiskPressure"}
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v, %v\nwant %+v", got, err, want)

@@ -3,6 +3,7 @@ package kube
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // SystemPod is a pod of one of k0s's own components that isn't ready.
 type SystemPod struct {
 	Name     string
-	Node     string
+	Node     string    // empty if it has none
 	Problem  string    // see PodProblem
 	Since    time.Time // when it was last ready, or was created
 	Crashing bool      `json:",omitempty"` // it may be ready for a moment after each start
@@ -23,7 +24,8 @@ type SystemPod struct {
 const systemPods = "k8s-app in (kube-dns,kube-proxy,kube-router,calico-node,calico-kube-controllers,metrics-server," +
 	agents + ")"
 
-// FailingSystemPods returns the pods of k0s's own components that have a Node, but aren't ready.
+// FailingSystemPods returns the pods of k0s's own components that aren't ready. A pod without a Node only counts
+// if its component has no ready one, because replicas avoid each other.
 func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
 	list, err := c.Client.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: systemPods})
 	if err != nil {
@@ -32,6 +34,9 @@ func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
 	var failing []SystemPod
 	for _, pod := range list.Items {
 		p := SystemPod{Name: pod.Name, Node: pod.Spec.NodeName, Problem: PodProblem(&pod, nil), Since: pod.CreationTimestamp.Time}
+		if p.Problem == "" {
+			continue
+		}
 		for _, condition := range pod.Status.Conditions {
 			if condition.Type == corev1.PodReady {
 				p.Since = condition.LastTransitionTime.Time
@@ -40,7 +45,10 @@ func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
 		for _, status := range pod.Status.ContainerStatuses {
 			p.Crashing = p.Crashing || status.State.Waiting != nil && status.State.Waiting.Reason == "CrashLoopBackOff"
 		}
-		if p.Node != "" && p.Problem != "" {
+		hasReadyReplica := slices.ContainsFunc(list.Items, func(other corev1.Pod) bool {
+			return other.Labels["k8s-app"] == pod.Labels["k8s-app"] && PodProblem(&other, nil) == ""
+		})
+		if p.Node != "" || !hasReadyReplica {
 			failing = append(failing, p)
 		}
 	}

@@ -171,22 +171,48 @@ func (d *Drainer) patchIf(ctx context.Context, action string, needed func(*corev
 }
 
 // Drain evicts the pods, and waits until they're deleted. It first waits until their workloads have recovered from other
-// drains.
+// drains. If all replicas of a workload are on this Node, one of them stays until another Node has one.
 func (d *Drainer) Drain(ctx context.Context, timeout time.Duration) error {
-	list, err := d.podsToEvict(ctx)
-	if err == nil {
-		err = d.noteEvictions(ctx, list.Pods())
-	}
-	if err == nil && d.Options.Taint != "" { // only now, because it would also evict the pods that prevent the drain
-		err = d.update(ctx, "tainting", d.addTaint)
-	}
-	if err != nil {
+	if err := d.drain(ctx, timeout); err != nil {
 		return fmt.Errorf("draining %s: %w", d.Name, err)
 	}
-	if err := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(list.Pods()); err != nil {
-		return fmt.Errorf("draining %s: %w\nIf a PodDisruptionBudget is in the way, start more replicas, or raise --timeout. "+
-			"--disable-eviction and --skip-drain ignore it, which can take an application down or cost a database its quorum",
-			d.Name, err)
+	return nil
+}
+
+func (d *Drainer) drain(ctx context.Context, timeout time.Duration) error {
+	list, err := d.podsToEvict(ctx)
+	if err != nil {
+		return err
+	}
+	pods := list.Pods()
+	last, err := d.noteEvictions(ctx, pods)
+	if err != nil {
+		return err
+	}
+	if len(last) > 0 {
+		first := slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
+			return slices.ContainsFunc(last, func(kept corev1.Pod) bool { return kept.Namespace == pod.Namespace && kept.Name == pod.Name })
+		})
+		if err := d.evict(ctx, first, timeout); err != nil {
+			return err
+		}
+		if err := d.awaitReplacements(ctx, last); err != nil {
+			return err
+		}
+		pods = last
+	}
+	if d.Options.Taint != "" { // only now, because it would also evict the pods that have to stay
+		if err := d.update(ctx, "tainting", d.addTaint); err != nil {
+			return err
+		}
+	}
+	return d.evict(ctx, pods, timeout)
+}
+
+func (d *Drainer) evict(ctx context.Context, pods []corev1.Pod, timeout time.Duration) error {
+	if err := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(pods); err != nil {
+		return fmt.Errorf("%w\nIf a PodDisruptionBudget is in the way, start more replicas, or raise --timeout. "+
+			"--disable-eviction and --skip-drain ignore it, which can take an application down or cost a database its quorum", err)
 	}
 	return nil
 }

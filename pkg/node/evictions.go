@@ -83,70 +83,101 @@ func (l *ledger) write(ctx context.Context, client kubernetes.Interface) error {
 // checkRecovered returns an error unless a workload is as available as before an eviction. next is the Node whose pods
 // are about to be evicted, or empty.
 //
-// While the drained Node is out of service, pods that fit nowhere else wait for it. That's fine, unless the workload is
-// about to lose its last pod.
-func (s *survey) checkRecovered(ctx context.Context, e eviction, next string) error {
+// While the drained Node is out of service, pods that fit nowhere else wait for it. That's no error, but complete is
+// false. It's only an error if the workload is about to lose the majority of its pods.
+func (s *survey) checkRecovered(ctx context.Context, e eviction, next string) (complete bool, err error) {
 	r, err := s.replicas(ctx, e.Workload)
 	if err != nil {
-		return err
+		return false, err
 	}
 	want, available, waiting := e.Available, r.available(), 0
 	if r.desired != nil {
 		want = min(want, int(*r.desired))
 	}
 	if !s.inService(e.Node) { // its pods may not have been evicted yet
-		if available = r.available(e.Node); next == "" || r.available(e.Node, next) > 0 {
+		if available = r.available(e.Node); next == "" || 2*r.available(e.Node, next) > want {
 			waiting = r.unschedulable()
 		}
 	}
 	if available+waiting >= want {
-		return nil
+		return available >= want, nil
 	}
-	reason := strings.Join(strings.Fields(s.reason(ctx, e.Workload, r)), " ") // a kubelet could imitate a fix
-	return fmt.Errorf("%s has %d of %d pods available since the drain of %s: %s", e.Workload, available, want, e.Node, reason)
+	return false, fmt.Errorf("%s has %d of %d pods available since the drain of %s: %s", e.Workload, available, want, e.Node,
+		s.reason(ctx, e.Workload, r))
 }
 
 // noteEvictions waits until the workloads of these pods have recovered from the drains of other Nodes. Then it notes how
 // available they are. It leaves out workloads that can only run on this Node, because no other drain can harm them.
-func (d *Drainer) noteEvictions(ctx context.Context, pods []corev1.Pod) error {
-	var workloads []workload
+//
+// It returns one pod of each workload that has several available pods, but none on another Node. See awaitReplacements.
+func (d *Drainer) noteEvictions(ctx context.Context, pods []corev1.Pod) (last []corev1.Pod, err error) {
+	samples := map[workload]corev1.Pod{}
 	for _, pod := range pods {
-		w, found := workloadOf(&pod)
-		if found && !slices.Contains(workloads, w) && (replicas{pods: []corev1.Pod{pod}}).available() > 0 {
-			workloads = append(workloads, w)
+		if w, found := workloadOf(&pod); found && (replicas{pods: []corev1.Pod{pod}}).available() > 0 {
+			samples[w] = pod
 		}
 	}
-	if len(workloads) == 0 || d.Options.WorkloadTimeout == 0 {
-		return nil
+	if len(samples) == 0 || d.Options.WorkloadTimeout == 0 {
+		return nil, nil
 	}
-	return awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(ctx context.Context, l *ledger, s *survey) error {
-		for _, w := range workloads {
-			if err := d.noteEviction(ctx, l, s, w); err != nil {
+	err = awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(ctx context.Context, l *ledger, s *survey) error {
+		last = nil
+		for w, pod := range samples {
+			needsOne, err := d.noteEviction(ctx, l, s, w)
+			if err != nil {
 				return err
+			}
+			if needsOne {
+				last = append(last, pod)
 			}
 		}
 		return nil
 	})
+	return last, err
 }
 
-func (d *Drainer) noteEviction(ctx context.Context, l *ledger, s *survey, w workload) error {
-	var errs []error
-	isNoted := false // by an interrupted run
-	for _, e := range l.evictions {
-		if e.Workload == w && e.Node != d.Name {
-			errs = append(errs, s.checkRecovered(ctx, e, d.Name))
-		}
-		isNoted = isNoted || e.Workload == w && e.Node == d.Name
-	}
+// noteEviction also reports whether one of the workload's pods has to stay until another one is available elsewhere.
+func (d *Drainer) noteEviction(ctx context.Context, l *ledger, s *survey, w workload) (needsOne bool, err error) {
 	r, err := s.replicas(ctx, w)
-	if err := errors.Join(append(errs, err)...); err != nil || isNoted {
-		return err
+	if err != nil {
+		return false, err
 	}
-	bound, err := s.isBound(ctx, r, d.Name)
-	if err == nil && !bound {
-		l.evictions = append(l.evictions, eviction{Workload: w, Node: d.Name, Available: r.available(), Time: time.Now()})
+	own, isNoted := eviction{Workload: w, Node: d.Name, Available: r.available(), Time: time.Now()}, false
+	for _, e := range l.evictions {
+		switch {
+		case e.Workload != w:
+		case e.Node == d.Name: // by an interrupted run
+			own, isNoted = e, true
+		default:
+			if _, err := s.checkRecovered(ctx, e, d.Name); err != nil {
+				return false, err
+			}
+		}
 	}
-	return err
+	if bound, err := s.isBound(ctx, r, d.Name); err != nil || bound && !isNoted {
+		return false, err
+	}
+	if !isNoted {
+		l.evictions = append(l.evictions, own)
+	}
+	return own.Available > 1 && r.available(d.Name) == 0, nil
+}
+
+// awaitReplacements waits until the workloads of these pods are available on other Nodes, unless they fit nowhere else.
+func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) error {
+	return awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(ctx context.Context, _ *ledger, s *survey) error {
+		for _, pod := range last {
+			w, _ := workloadOf(&pod)
+			r, err := s.replicas(ctx, w)
+			if err != nil {
+				return err
+			}
+			if r.available(d.Name)+r.unschedulable() == 0 && r.available() > 0 && (r.desired == nil || *r.desired > 1) {
+				return fmt.Errorf("%s only has an available pod on %s: %s", w, d.Name, s.reason(ctx, w, r))
+			}
+		}
+		return nil
+	})
 }
 
 // AwaitWorkloads waits until the workloads that drains have evicted are as available as before, also those of earlier
@@ -162,10 +193,11 @@ func AwaitWorkloads(ctx context.Context, client kubernetes.Interface, timeout ti
 	}
 	return awaitSurvey(ctx, client, timeout, observe, func(ctx context.Context, l *ledger, s *survey) error {
 		var errs []error
-		for _, e := range l.evictions {
-			errs = append(errs, s.checkRecovered(ctx, e, ""))
-		}
-		l.evictions = nil
+		l.evictions = slices.DeleteFunc(l.evictions, func(e eviction) bool {
+			complete, err := s.checkRecovered(ctx, e, "")
+			errs = append(errs, err)
+			return complete
+		})
 		return errors.Join(errs...)
 	})
 }

@@ -27,10 +27,10 @@ type workload struct {
 
 func (w workload) String() string { return w.Kind + " " + w.Namespace + "/" + w.Name }
 
-// workloadOf returns the workload of a pod. Jobs don't count, because their pods end by themselves.
+// workloadOf returns the workload of a pod. Pods that end by themselves don't count, such as those of Jobs.
 func workloadOf(pod *corev1.Pod) (workload, bool) {
 	owner := metav1.GetControllerOf(pod)
-	if owner == nil || owner.Kind == "Job" {
+	if owner == nil || pod.Spec.RestartPolicy == corev1.RestartPolicyNever || pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure {
 		return workload{}, false
 	}
 	w := workload{pod.Namespace, owner.Kind, owner.Name}
@@ -205,7 +205,7 @@ func (s *survey) reason(ctx context.Context, w workload, r replicas) string {
 	}
 	for _, pod := range r.pods {
 		if problem := kube.PodProblem(&pod, events.Items); problem != "" {
-			return problem
+			return strings.Join(strings.Fields(problem), " ") // with lines of its own, a kubelet could imitate a fix
 		}
 	}
 	for _, e := range events.Items {

@@ -16,7 +16,7 @@ func (g Apply) renewOwnKubelets(s *health.Snapshot, stage *Stage) {
 	expired := withFinding(s, health.KubeletExpired)
 	due := filter(worthRepairing(s), func(c controller) bool { return expired(c) && !g.hasRepairedKubelet(c.Host) })
 	started := on(filter(due, controller.Starts))
-	stage.add(RenewKubelets{on(due)}, RestartKubelets{On: started})
+	stage.add(renewKubelets(s, on(due)), RestartKubelets{On: started})
 	stage.addIf(s.Etcd.HasQuorum() || len(started.Hosts) == len(s.Controllers), AwaitRepaired{On: started})
 }
 
@@ -45,7 +45,7 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 	})
 	restart := RestartKubelets{On: on(unregistered, restarted...)}
 	restart.Unregistered = on(unregistered, filter(restarted, s.WorkerLacksNode)...).Hosts
-	stage.add(RenewKubelets{on(nil, renewed...)}, restart, AwaitNodes{On: restart.On})
+	stage.add(renewKubelets(s, on(nil, renewed...)), restart, AwaitNodes{On: restart.On})
 	stage.Checks = []Check{WorkersUseOurServers}
 	return stage, len(stage.Actions) > 0
 }
@@ -77,7 +77,20 @@ func (g Apply) hasRepairedKubelet(h health.Host) bool {
 
 // RenewKubelets replaces the expired client certificates of kubelets. Each gets one for the Node in its previous one. The
 // seed issues them.
-type RenewKubelets struct{ On }
+type RenewKubelets struct {
+	On
+	Nodes map[string]string // by Host.ID
+}
+
+func renewKubelets(s *health.Snapshot, hosts On) RenewKubelets {
+	a := RenewKubelets{On: hosts, Nodes: map[string]string{}}
+	for _, h := range s.Hosts() {
+		if HostOf(h).In(hosts.Hosts) && h.Kubelet.Node != "" { // a load balancer can have a worker's ID
+			a.Nodes[h.ID] = h.Kubelet.Node
+		}
+	}
+	return a
+}
 
 // Describe implements Action.
 func (a RenewKubelets) Describe() Description {
@@ -98,7 +111,8 @@ type RestartKubelets struct {
 
 // Describe implements Action.
 func (a RestartKubelets) Describe() Description {
-	return a.describe("restart-kubelets", "Restart the kubelets")
+	return a.describe("restart-kubelets", "Restart the kubelets",
+		Consequence{Restarts, "The kubelet will restart on %s. That doesn't stop pods.", a.Hosts})
 }
 
 func (a RestartKubelets) effect(p prediction) {

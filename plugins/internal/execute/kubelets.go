@@ -3,9 +3,7 @@ package execute
 import (
 	"context"
 	"errors"
-	"slices"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -19,9 +17,8 @@ func (e *Executor) onKubelets(on plan.On, run func(context.Context, *machine.Mac
 }
 
 func (e *Executor) renewKubelets(a plan.RenewKubelets) step.Step {
-	hosts := e.cp.State.Hosts()
 	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
-		node := hosts[slices.IndexFunc(hosts, func(h health.Host) bool { return h.ID == m.ID() && h.Kubelet.Node != "" })].Kubelet.Node
+		node := a.Nodes[m.ID()]
 		credentials, err := e.cp.Seed.K0s.NodeCertificate(ctx, node)
 		if err != nil {
 			return e.cp.Seed.At(err)

@@ -114,7 +114,9 @@ func (e *Executor) previewHosts(v *preview.Preview, action plan.Action, joining 
 		case plan.StartControllers, plan.JoinControllers, plan.JoinWorkers:
 			v.Append(preview.Repair, h.Name, drift.Change{Where: "k0s", Text: "start it, or finish its join"})
 		case plan.RenewKubelets:
-			v.Append(preview.Repair, h.Name, drift.Change{Where: "kubelet", Text: "renew its certificate, because that has expired"})
+			v.Append(preview.Repair, h.Name, drift.Change{
+				Where: "kubelet", Text: "renew its expired certificate for the Node " + a.Nodes[h.ID],
+			})
 		case plan.RestartKubelets:
 			if h.In(a.Unregistered) {
 				v.Append(preview.Repair, h.Name, drift.Change{Where: "kubelet", Text: "restart it, because it has no Node"})

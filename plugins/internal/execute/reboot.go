@@ -64,7 +64,7 @@ func (e *Executor) rebootHosts(a plan.RebootHosts) step.Step {
 				}
 				remaining, proven = remaining[len(batch):], proven || plan.IsDone(r.progress, batch[0])
 			}
-			return e.gate().AwaitWorkloads(ctx, e.cp)
+			return nil
 		},
 	}
 }
@@ -342,10 +342,13 @@ func (r *reboot) saved() kube.Reboot {
 	return kube.Reboot{Begun: maps.Clone(r.progress.Begun), Done: slices.Clone(r.progress.Done)}
 }
 
-// finishReboot deletes the progress, unless the run has continued without workers. The hosts have rebooted, so a
-// failure is only a warning.
+// finishReboot waits for the last host's workloads, and deletes the progress, unless the run has continued without workers.
+// If it can't delete the progress, that's only a warning.
 func (e *Executor) finishReboot() step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
+		if err := e.gate().AwaitWorkloads(ctx, e.cp); err != nil {
+			return err
+		}
 		k, err := e.cp.API(ctx)
 		if err == nil {
 			err = k.ClearReboot(ctx)

@@ -60,7 +60,10 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 				}
 				u.Controller.Config = u.Config
 			}
-			return nil
+			if len(a.Drain) == 0 {
+				return nil
+			}
+			return r.gate.AwaitWorkloads(ctx, cp)
 		},
 	}
 }

@@ -22,7 +22,12 @@ func (d *diagnosis) settingsRows() []Row {
 		row.add(f.detail(s.Changes).fix(byHand("Set spec.k0s.version in the cluster file to %s.", s.Newer)))
 	case s.Changes != "" && !d.willUpdate():
 		f := finding(SettingsDiffer, Problem, "", "the cluster file has changes that aren't applied").detail(s.Changes)
-		f.Hosts = s.Hosts
+		for _, name := range s.Hosts {
+			if i := slices.IndexFunc(d.Workers, func(w Worker) bool { return w.Target == name }); i >= 0 {
+				name = d.Workers[i].Name // as in the other findings
+			}
+			f.Hosts = append(f.Hosts, name)
+		}
 		row.add(d.withoutExplained(Findings{f.fix(d.command("To apply them", "apply"))})...)
 	}
 	return []Row{row}

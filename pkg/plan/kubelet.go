@@ -116,6 +116,7 @@ func (a RestartKubelets) Describe() Description {
 }
 
 func (a RestartKubelets) effect(p prediction) {
+	p.eachController(a.Hosts, p.start) // if k0s has ended because of its kubelet, its service starts it again
 	p.eachHost(a.Hosts, func(h *health.Host) {
 		if h.Node == "" {
 			h.Node = h.Name

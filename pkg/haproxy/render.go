@@ -88,7 +88,13 @@ func (w *blockWriter) section(keyword, name string) {
 
 func (w *blockWriter) frontend(spec Spec, name string, port int) {
 	w.section("frontend", name)
-	w.set("bind %s", bindText(spec.Bind, port))
+	bind := bindText(spec.Bind, port)
+	if name == KonnectivityFrontend {
+		// If a virtual address moves away from a running HAProxy, the agents can't close their connections. API servers would
+		// keep using those, so kubectl logs would fail until Linux gives up after 15 minutes.
+		bind += " tcp-ut 20s"
+	}
+	w.set("bind %s", bind)
 	w.set("mode tcp")
 	if !spec.NoLog {
 		w.set("option tcplog")

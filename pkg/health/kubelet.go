@@ -127,6 +127,7 @@ func (d *diagnosis) checkSystemPods() {
 // checkAgents checks konnectivity's agents. They need a Node, the load balancer, and all controllers.
 func (d *diagnosis) checkAgents() {
 	pods := d.Selection.kubectl("-n", "kube-system", "get", "pods", "-l", "k8s-app=konnectivity-agent")
+	restart := d.Selection.kubectl("-n", "kube-system", "rollout", "restart", "daemonset", "konnectivity-agent")
 	for _, c := range d.unexplained() {
 		if !c.Kubelets.NoAgent {
 			continue
@@ -135,12 +136,8 @@ func (d *diagnosis) checkAgents() {
 			detail("So kubectl logs, kubectl exec and webhooks fail.").
 			fix(byHand("Check that the agents' pods run, and that they can reach port 8132 of the load balancer."),
 				byHand("Without a load balancer, they need nodeLocalLoadBalancing to reach every controller.")).
-			otherwise(run("To see the pods", pods...), d.restartAgents("If they work")))
+			otherwise(run("To see the pods", pods...), run("If they work", restart...)))
 	}
-}
-
-func (d *diagnosis) restartAgents(purpose string) Action {
-	return run(purpose, d.Selection.kubectl("-n", "kube-system", "rollout", "restart", "daemonset", "konnectivity-agent")...)
 }
 
 // checkKubelets names the kubelets that an API server can't use, although their Nodes are ready.
@@ -158,7 +155,8 @@ func (d *diagnosis) checkKubelets() {
 				f = f.fix(byHand("The kubelet has no valid serving certificate. Restart k0s there, so that it requests one.")).
 					otherwise(run("To see whether k0s approves that", d.Selection.kubectl("get", "csr")...))
 			} else if c.Kubelets.Passed == 0 && slices.Contains(c.Components, "konnectivity-server") {
-				f = f.otherwise(d.restartAgents("If that's allowed"))
+				f = f.otherwise(byHand("If that's allowed, konnectivity may have dead connections. Try again in a minute, "+
+					"and then restart HAProxy on the load balancers that don't have the virtual address."))
 			}
 			d.findings.add(f)
 		}

@@ -96,8 +96,8 @@ func nodeIncidents() []incident {
 		cut      = "iptables -%s OUTPUT -p tcp --dport 6443 -j REJECT"
 		pressure = "--kubelet-extra-args=--config-dir=/etc/pressure"
 		// The lab's hosts share a disk, so the limit is raised instead. A soft one evicts no pod for an hour.
-		limit = `{apiVersion: kubelet.config.k8s.io/v1beta1, kind: KubeletConfiguration, evictionSoft: {nodefs.available: 99%}, ` +
-			`evictionSoftGracePeriod: {nodefs.available: 1h}}`
+		limit = "apiVersion: kubelet.config.k8s.io/v1beta1\nkind: KubeletConfiguration\nevictionSoft: {nodefs.available: 99%}\n" +
+			"evictionSoftGracePeriod: {nodefs.available: 1h}"
 	)
 	return []incident{
 		{
@@ -152,7 +152,10 @@ func failoverIncidents() []incident {
 			},
 			byHand: on("sed -i 1d /etc/haproxy/haproxy.cfg", loadBalancer),
 		},
-		{name: "keepalived is stopped", finding: health.AddressUnassigned, cause: on("systemctl stop keepalived", secondBalancer)},
+		{
+			name: "keepalived is stopped", finding: health.AddressUnassigned, // the agents' connections stay behind
+			cause: func(s *site) { s.sh(s.activeBalancer(), "systemctl stop keepalived") },
+		},
 		{
 			name: "a firewall blocks VRRP", finding: health.AddressDuplicate,
 			cause: on(fmt.Sprintf(vrrp, "I"), both...), byHand: on(fmt.Sprintf(vrrp, "D"), both...),

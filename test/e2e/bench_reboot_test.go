@@ -99,7 +99,9 @@ func TestBenchRebootLoadBalancers(t *testing.T) {
 	s.write(clusterFile{members: controller(guide...), balancers: both, address: s.virtualAddress()})
 	s.mustInit()
 	for range 4 {
-		s.rebootBalancers(both)
+		if gap := s.rebootBalancers(both).LongestGap; gap > 200*time.Millisecond {
+			t.Errorf("no request succeeded for %s", gap)
+		}
 	}
 }
 

@@ -286,7 +286,7 @@ func (s *site) awaitSettledNodes() {
 }
 
 // rebootBalancers reboots load balancers under load, and checks that only open connections notice that.
-func (s *site) rebootBalancers(names []string) {
+func (s *site) rebootBalancers(names []string) apiload.Report {
 	config, err := clientcmd.BuildConfigFromFlags("", s.path("kubeconfig"))
 	s.must(err)
 	load, err := apiload.Start(s.t.Context(), apiload.Defaults(config))
@@ -294,12 +294,10 @@ func (s *site) rebootBalancers(names []string) {
 	s.ha(haReboot, 0, names...)
 	report := load.Stop()
 	s.t.Logf("load balancers: %s", report)
-	if report.LongestGap > 200*time.Millisecond {
-		s.t.Errorf("no request succeeded for %s", report.LongestGap)
-	}
 	for _, f := range report.Failures {
 		if f.Kind == apiload.KindNew {
 			s.t.Errorf("a new connection has failed: %v", f.Err)
 		}
 	}
+	return report
 }

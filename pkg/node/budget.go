@@ -24,7 +24,8 @@ func (d *Drainer) exhaustedBudgets(ctx context.Context, pods []corev1.Pod) ([]st
 	for _, b := range budgets.Items {
 		selector, err := metav1.LabelSelectorAsSelector(b.Spec.Selector)
 		if err == nil && b.Status.DisruptionsAllowed == 0 && slices.ContainsFunc(pods, func(pod corev1.Pod) bool {
-			return pod.Namespace == b.Namespace && selector.Matches(labels.Set(pod.Labels)) && podutils.IsPodReady(&pod)
+			return pod.Namespace == b.Namespace && selector.Matches(labels.Set(pod.Labels)) && podutils.IsPodReady(&pod) &&
+				!isSyncer(pod)
 		}) {
 			names = append(names, b.Namespace+"/"+b.Name)
 		}

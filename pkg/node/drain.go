@@ -210,9 +210,22 @@ func (d *Drainer) drain(ctx context.Context, timeout time.Duration) error {
 }
 
 func (d *Drainer) evict(ctx context.Context, pods []corev1.Pod, timeout time.Duration) error {
-	if err := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout)).DeleteOrEvictPods(pods); err != nil {
+	helper := d.helper(ctx, cmp.Or(d.Options.Timeout, timeout))
+	deleter := *helper
+	deleter.DisableEviction = true
+	syncers := slices.DeleteFunc(slices.Clone(pods), func(pod corev1.Pod) bool { return !isSyncer(pod) })
+	if err := deleter.DeleteOrEvictPods(syncers); err != nil {
+		return err
+	}
+	if err := helper.DeleteOrEvictPods(slices.DeleteFunc(slices.Clone(pods), isSyncer)); err != nil {
 		return fmt.Errorf("%w\nIf a PodDisruptionBudget is in the way, start more replicas, or raise --timeout. "+
 			"--disable-eviction and --skip-drain ignore it, which can take an application down or cost a database its quorum", err)
 	}
 	return nil
+}
+
+// isSyncer reports whether a pod is the syncer's. Drains ignore its PodDisruptionBudget, which would block for good if only
+// one Node may run it. Meanwhile, the command updates HAProxy itself.
+func isSyncer(pod corev1.Pod) bool {
+	return pod.Namespace == kube.SyncerNamespace && pod.Labels["app.kubernetes.io/name"] == kube.SyncerName
 }

@@ -110,6 +110,11 @@ func TestDrain(t *testing.T) {
 		"evicts a ReplicaSet's pods and leaves a DaemonSet's": {
 			[]*corev1.Pod{pod("web-1", "ReplicaSet"), pod("web-2", "ReplicaSet"), pod("agent", "DaemonSet")}, defaults, "evict web-1, evict web-2", "",
 		},
+		"deletes the syncer's pods, despite their budget": {
+			[]*corev1.Pod{pod("web", "ReplicaSet"), pod("syncer", "ReplicaSet", func(p *corev1.Pod) {
+				p.Namespace, p.Labels = "kubectl-ha", map[string]string{"app.kubernetes.io/name": "ha-syncer"}
+			})}, defaults, "delete syncer, evict web", "",
+		},
 		"no pods": {nil, defaults, "", ""},
 		"refuses to delete a pod without a controller": {
 			[]*corev1.Pod{pod("web", "ReplicaSet"), pod("lone", "")}, defaults, "", "use --force to override",

@@ -155,7 +155,7 @@ func (d *diagnosis) checkKubelets() {
 				f = f.fix(byHand("The kubelet has no valid serving certificate. Restart k0s there, so that it requests one.")).
 					otherwise(run("To see whether k0s approves that", d.Selection.kubectl("get", "csr")...))
 			} else if c.Kubelets.Passed == 0 && slices.Contains(c.Components, "konnectivity-server") {
-				f = f.otherwise(byHand("If that's allowed, konnectivity may have dead connections. Try again in a minute, "+
+				f = f.otherwise(byHand("If that's allowed, konnectivity may have dead connections. Try again in a minute, " +
 					"and then restart HAProxy on the load balancers that don't have the virtual address."))
 			}
 			d.findings.add(f)

@@ -141,13 +141,14 @@ func (d *diagnosis) rebuild(purpose string, c Controller) []Action {
 // CanRebuild reports whether ha apply can replace the etcd member of a controller whose data is damaged or missing. All
 // other members have to be healthy, and no other command may have unfinished work.
 func (s *Snapshot) CanRebuild(c Controller) bool {
+	id := s.Identity()
 	member, isMember := etcd.ByAddress(s.Etcd.Members, c.Address)
 	isBusy := func(other Controller) bool {
 		mark, _ := s.MemberMark(other)
 		return mark != "" || other.Unfinished.Command() != "" || other.ID != c.ID && other.SSH != nil
 	}
-	return isMember && !member.Idle() && c.Listed && !c.Leaving && c.Installed() && c.MemberID == 0 && s.Identity().HasCA(c.CA) &&
-		s.Identity().Controller(c).Ownership == Ours && etcd.CanRemove(s.Etcd, member.ID) == nil &&
+	return isMember && !member.Idle() && c.Listed && !c.Leaving && c.Installed() && c.MemberID == 0 &&
+		id.HasCA(c.CA) && id.Controller(c).Ownership == Ours && etcd.CanRemove(s.Etcd, member.ID) == nil &&
 		!slices.ContainsFunc(s.Controllers, isBusy)
 }
 
@@ -261,7 +262,7 @@ func (d *diagnosis) notRunning(c Controller) *Finding {
 // new data wouldn't solve.
 var (
 	damagedData = regexp.MustCompile(`(?i)\bwal(pb)?\b|bbolt|(invalid|open) database|corrupt|crc mismatch`)
-	otherCause  = regexp.MustCompile(`(?i)\bflag\b|permission denied|no space|too many open|read-only|timeout|locked|allocate memory`)
+	otherCause  = regexp.MustCompile(`(?i)\bflag\b|denied|no space|too many open|read-only|timeout|locked|memory`)
 )
 
 func (d *diagnosis) failedEtcd(c Controller) *Finding {

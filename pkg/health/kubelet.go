@@ -62,8 +62,9 @@ func (s *Snapshot) NodeRival(w Worker) string {
 }
 
 func (d *diagnosis) expiredKubelet(h Host) Finding {
+	when := Expiry(h.Kubelet.Expires.Sub(d.Now()))
 	return finding(KubeletExpired, Problem, h.Name, "the kubelet's certificate has expired on "+theHosts).
-		detail(fmt.Sprintf("On %s, it %s. A kubelet can only renew it before that.", h.Name, Expiry(h.Kubelet.Expires.Sub(d.Now())))).
+		detail(fmt.Sprintf("On %s, it %s. A kubelet can only renew it before that.", h.Name, when)).
 		fix(d.command("To give it a new one", "apply"))
 }
 
@@ -86,7 +87,8 @@ func renamed(h Host, severity Severity) Finding {
 	f := finding(HostnameChanged, severity, h.Name, "the kubelet's Node is %s, but its host is now called %s", h.Kubelet.Node,
 		h.Renamed)
 	return f.detail("A Node can't be renamed, so the kubelet doesn't work once k0s has restarted.").
-		fix(byHand("Change the hostname back, and keep cloud-init or DHCP from setting it. If k0s has restarted, restart it again."))
+		fix(byHand("Change the hostname back, and keep cloud-init or DHCP from setting it."),
+			byHand("If k0s has restarted since, restart it again."))
 }
 
 // How long it may take until the API servers can use a new Node's kubelet, and until one of k0s's pods is ready.
@@ -142,9 +144,9 @@ func (d *diagnosis) checkAgents() {
 
 // checkKubelets names the kubelets that an API server can't use, although their Nodes are ready.
 func (d *diagnosis) checkKubelets() {
+	byNode := func(a, b Probe) int { return strings.Compare(a.Node, b.Node) }
 	for _, c := range d.unexplained() {
-		failed := slices.SortedFunc(slices.Values(c.Kubelets.Failed), func(a, b Probe) int { return strings.Compare(a.Node, b.Node) })
-		for _, p := range failed {
+		for _, p := range slices.SortedFunc(slices.Values(c.Kubelets.Failed), byNode) {
 			if d.isExplained(p.Node) || d.busy() || d.Now().Sub(d.node(p.Node).Created) < registrationTime {
 				continue
 			}

@@ -191,7 +191,9 @@ func (d *Drainer) drain(ctx context.Context, timeout time.Duration) error {
 	}
 	if len(last) > 0 {
 		first := slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
-			return slices.ContainsFunc(last, func(kept corev1.Pod) bool { return kept.Namespace == pod.Namespace && kept.Name == pod.Name })
+			return slices.ContainsFunc(last, func(kept corev1.Pod) bool {
+				return kept.Namespace == pod.Namespace && kept.Name == pod.Name
+			})
 		})
 		if err := d.evict(ctx, first, timeout); err != nil {
 			return err

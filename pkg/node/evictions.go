@@ -120,7 +120,7 @@ func (d *Drainer) noteEvictions(ctx context.Context, pods []corev1.Pod) (last []
 	if len(samples) == 0 || d.Options.WorkloadTimeout == 0 {
 		return nil, nil
 	}
-	err = awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(ctx context.Context, l *ledger, s *survey) error {
+	err = d.awaitSurvey(ctx, func(ctx context.Context, l *ledger, s *survey) error {
 		last = nil
 		for w, pod := range samples {
 			needsOne, err := d.noteEviction(ctx, l, s, w)
@@ -165,7 +165,7 @@ func (d *Drainer) noteEviction(ctx context.Context, l *ledger, s *survey, w work
 
 // awaitReplacements waits until the workloads of these pods are available on other Nodes, unless they fit nowhere else.
 func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) error {
-	return awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(ctx context.Context, _ *ledger, s *survey) error {
+	return d.awaitSurvey(ctx, func(ctx context.Context, _ *ledger, s *survey) error {
 		for _, pod := range last {
 			w, _ := workloadOf(&pod)
 			r, err := s.replicas(ctx, w)
@@ -200,6 +200,10 @@ func AwaitWorkloads(ctx context.Context, client kubernetes.Interface, timeout ti
 		})
 		return errors.Join(errs...)
 	})
+}
+
+func (d *Drainer) awaitSurvey(ctx context.Context, check func(context.Context, *ledger, *survey) error) error {
+	return awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, check)
 }
 
 // awaitSurvey calls a function with the present state until it succeeds, and saves its changes to the ledger.

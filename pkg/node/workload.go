@@ -29,8 +29,8 @@ func (w workload) String() string { return w.Kind + " " + w.Namespace + "/" + w.
 
 // workloadOf returns the workload of a pod. Pods that end by themselves don't count, such as those of Jobs.
 func workloadOf(pod *corev1.Pod) (workload, bool) {
-	owner := metav1.GetControllerOf(pod)
-	if owner == nil || pod.Spec.RestartPolicy == corev1.RestartPolicyNever || pod.Spec.RestartPolicy == corev1.RestartPolicyOnFailure {
+	owner, policy := metav1.GetControllerOf(pod), pod.Spec.RestartPolicy
+	if owner == nil || policy == corev1.RestartPolicyNever || policy == corev1.RestartPolicyOnFailure {
 		return workload{}, false
 	}
 	w := workload{pod.Namespace, owner.Kind, owner.Name}

@@ -83,7 +83,8 @@ func (g Apply) complete(s *health.Snapshot, stage Stage, nothingElse bool) Stage
 
 // repair returns the first repair that the control plane needs. Most repairs need HAProxy.
 func (g Apply) repair(s *health.Snapshot) (Stage, bool) {
-	stage, needed := firstRepair(s, renewCertificates, g.renewOwnKubelets, moveControllers, raiseQuota, g.restartFailed, g.reviveAPI)
+	stage, needed := firstRepair(s, renewCertificates, g.renewOwnKubelets, moveControllers, raiseQuota,
+		g.restartFailed, g.reviveAPI)
 	_, removes := g.removeBrokenController(s)
 	_, rebuilds := g.rebuildMember(s)
 	_, updates := g.unblockWithUpdate(s)

@@ -5,6 +5,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
@@ -391,6 +392,14 @@ func fileIncidents() []incident {
 			cause: func(s *site) { s.putManifest("one", cp3) }, byHand: func(s *site) { s.putManifest("one", guide...) },
 		},
 		{
+			name: "a manifest has an unusual name",
+			cause: func(s *site) {
+				s.sh(cp3, "mkdir "+manifestsDir+"/odd && touch "+manifestsDir+`/odd/'a\b.yaml'`)
+				s.keepSnapshot(health.NotChecked)
+			},
+			then: on("rm -r "+manifestsDir+"/odd", cp3),
+		},
+		{
 			name: "a host's proxy lacks NO_PROXY",
 			cause: func(s *site) {
 				withLast("environment: {HTTPS_PROXY: 'http://192.0.2.1:3128'}")(s)
@@ -428,4 +437,54 @@ func commandIncidents() []incident {
 			},
 		},
 	}
+}
+
+// lastIncidents leave a lab that's no longer as it was.
+func lastIncidents() []incident {
+	cp1, cp2, cp3 := guide[0], guide[1], guide[2]
+	const rename = "sed -i 's/name: %s$/name: %s/' /etc/k0s/k0s.yaml"
+	return []incident{
+		{
+			name: "two controllers return after a restore", finding: health.EtcdSplit,
+			cause: func(s *site) {
+				s.backup(0, "--output-file", "before.tar.gz")
+				each((*lab.Host).Kill, cp2, cp3)(s)
+				s.write(clusterFile{members: controller(cp1)})
+				s.recover(0, "--from-backup", "before.tar.gz", replaceLab)
+				inOrder(resetFile, each((*lab.Host).Start, cp2, cp3))(s)
+			},
+			byHand: replaced(cp2, cp3),
+		},
+		{
+			name: "a controller has lost a chart", finding: health.ChartsDiffer, otherwise: true,
+			cause: func(s *site) {
+				s.putCharts(guide...)
+				s.writeCharts(controller(guide...), false, chart("one", "1.0.0"))
+				s.apply(0)
+				s.awaitCommand(cp1, "k0s kubectl get configmap one")
+				s.sh(cp3, fmt.Sprintf(rename, "one", "other"))
+			},
+			byHand: on(fmt.Sprintf(rename, "other", "one"), cp3),
+		},
+		{name: "autopilot finishes an upgrade that began by hand", cause: (*site).upgradeByHand},
+	}
+}
+
+// upgradeByHand gives one controller the k0s in K0S_UPGRADE, and leaves the others to autopilot.
+func (s *site) upgradeByHand() {
+	newer := os.Getenv("K0S_UPGRADE")
+	if newer == "" {
+		s.t.Skip("K0S_UPGRADE isn't set")
+	}
+	s.editFile("      uploadBinary: true\n      k0sBinaryPath: "+k0sExecutable+"\n", "")
+	binary, err := os.Open(newer)
+	s.must(err)
+	defer binary.Close()
+	version, err := s.host(guide[2]).Exec(s.t.Context(),
+		"cd /usr/local/bin && cat >new && chmod 755 new && mv new k0s && systemctl restart k0scontroller && k0s version", binary)
+	s.must(err)
+	s.keepSnapshot(health.VersionsDiffer)
+	s.applyPlan(version, s.serve(newer))
+	s.keepSnapshot(health.Upgrading)
+	s.awaitCommand(guide[2], "k0s kubectl get plan autopilot -o jsonpath={.status.state} | grep -x Completed")
 }

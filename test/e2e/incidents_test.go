@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,7 +43,7 @@ type incident struct {
 func TestIncidents(t *testing.T) {
 	surviveAll(t, []string{"guide"}, resetFile, slices.Concat(
 		hostIncidents(), componentIncidents(), etcdIncidents(), balancerIncidents(), restartIncidents(), addressIncidents(),
-		fileIncidents(), commandIncidents()))
+		fileIncidents(), commandIncidents(), lastIncidents()))
 	surviveAll(t, []string{"guide", secondBalancer, worker1, worker2}, resetNodesFile, slices.Concat(
 		kubeletIncidents(), nodeIncidents(), failoverIncidents(), rolloutIncidents()))
 }
@@ -56,7 +57,7 @@ func surviveAll(t *testing.T, hosts []string, writeFile func(*site), rows []inci
 				shared = newSite(t, hosts...)
 				s := shared.in(sub)
 				writeFile(s)
-				s.keepSnapshot(s.awaitFinding(health.NoControlPlane))
+				s.keepSnapshot(health.NoControlPlane)
 				s.mustInit()
 			}
 			s := shared.in(sub)
@@ -99,7 +100,7 @@ func (s *site) survive(row incident) {
 func (s *site) followAdvice(row incident) {
 	f := s.awaitFinding(row.finding)
 	s.t.Logf("%s:\n%v", f.ID, f)
-	s.keepSnapshot(f)
+	s.keepSnapshot(f.ID)
 
 	actions := f.Fix
 	if row.otherwise {
@@ -154,12 +155,22 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 	return found
 }
 
-// keepSnapshot saves what ha status has observed in bin/e2e-logs, for pkg/health's tests.
-func (s *site) keepSnapshot(f health.Finding) {
-	test, row := filepath.Split(s.t.Name())
-	path := filepath.Join(bin, "e2e-logs", test, string(f.ID)+"."+row+".json")
-	s.must(os.MkdirAll(filepath.Dir(path), 0o755))
-	s.must(os.WriteFile(path, []byte(s.run(s.t.Context(), haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--request-timeout=10s").stdout), 0o644))
+// keepSnapshot waits for a snapshot that only has this finding, and saves it in bin/e2e-logs, for pkg/health's tests.
+func (s *site) keepSnapshot(id health.ID) {
+	s.eventually("ha status only finds "+string(id), func(ctx context.Context) error {
+		text := []byte(s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "snapshot", "--request-timeout=10s").stdout)
+		var snapshot health.Snapshot
+		var compact bytes.Buffer
+		if err := errors.Join(json.Unmarshal(text, &snapshot), json.Compact(&compact, text)); err != nil {
+			return err
+		}
+		if findings := health.Diagnose(&snapshot).Findings.Without(health.EtcdSlow); len(findings) != 1 || findings[0].ID != id {
+			return fmt.Errorf("got %v", findings)
+		}
+		folder := filepath.Join(bin, "e2e-logs", filepath.Dir(s.t.Name()))
+		s.must(os.MkdirAll(folder, 0o755))
+		return os.WriteFile(filepath.Join(folder, string(id)+".json"), compact.Bytes(), 0o644)
+	})
 }
 
 // act runs the command of an action, on its hosts or on this machine.

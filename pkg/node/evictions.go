@@ -23,7 +23,7 @@ const (
 	ledgerName = "kubectl-ha-evictions"
 	ledgerKey  = "evictions"
 
-	evictionLifetime = 12 * time.Hour // later, missing pods probably have another cause
+	evictionLifetime = 12 * time.Hour // later, missing pods probably have another cause, unless the Node is still drained
 	surveyInterval   = time.Second
 )
 
@@ -32,8 +32,12 @@ type eviction struct {
 	Workload  workload  `json:"workload"`
 	Node      string    `json:"node"`
 	Available int       `json:"available"` // pods before the drain, on all Nodes
+	Stuck     int       `json:"stuck"`     // pods that already fit on no Node, such as those of a failed update
 	Time      time.Time `json:"time"`
 }
+
+// unplaced counts the pods that fit on no Node because of the drain.
+func (e eviction) unplaced(r replicas) int { return max(0, r.unschedulable()-e.Stuck) }
 
 // ledger is the ConfigMap with the evictions.
 type ledger struct {
@@ -53,8 +57,17 @@ func readLedger(ctx context.Context, client kubernetes.Interface) (*ledger, erro
 	if json.Unmarshal([]byte(object.Data[ledgerKey]), &l.evictions) != nil {
 		l.evictions = nil
 	}
-	l.evictions = slices.DeleteFunc(l.evictions, func(e eviction) bool { return time.Since(e.Time) > evictionLifetime })
 	return l, nil
+}
+
+// find returns what the drain of a Node has noted about a workload.
+func (l *ledger) find(w workload, node string) (eviction, bool) {
+	for _, e := range l.evictions {
+		if e.Workload == w && e.Node == node {
+			return e, true
+		}
+	}
+	return eviction{}, false
 }
 
 // write fails if another drain has changed the ConfigMap since it was read. So drains that run at the same time don't
@@ -96,7 +109,7 @@ func (s *survey) checkRecovered(ctx context.Context, e eviction, next string) (c
 	}
 	if !s.inService(e.Node) { // its pods may not have been evicted yet
 		if available = r.available(e.Node); next == "" || 2*r.available(e.Node, next) > want {
-			waiting = r.unschedulable()
+			waiting = e.unplaced(r)
 		}
 	}
 	if available+waiting >= want {
@@ -142,37 +155,46 @@ func (d *Drainer) noteEviction(ctx context.Context, l *ledger, s *survey, w work
 	if err != nil {
 		return false, err
 	}
-	own, isNoted := eviction{Workload: w, Node: d.Name, Available: r.available(), Time: time.Now()}, false
 	for _, e := range l.evictions {
-		switch {
-		case e.Workload != w:
-		case e.Node == d.Name: // by an interrupted run
-			own, isNoted = e, true
-		default:
+		if e.Workload == w && e.Node != d.Name {
 			if _, err := s.checkRecovered(ctx, e, d.Name); err != nil {
 				return false, err
 			}
 		}
 	}
-	if bound, err := s.isBound(ctx, r, d.Name); err != nil || bound && !isNoted {
-		return false, err
-	}
+	own, isNoted := l.find(w, d.Name) // by an interrupted run
 	if !isNoted {
+		if bound, err := s.isBound(ctx, r, d.Name); err != nil || bound {
+			return false, err
+		}
+		own = eviction{Workload: w, Node: d.Name, Available: r.available(), Stuck: r.unschedulable(), Time: time.Now()}
 		l.evictions = append(l.evictions, own)
 	}
-	return own.Available > 1 && r.available(d.Name) == 0, nil
+	if own.Available < 2 || r.available(d.Name) > 0 {
+		return false, nil
+	}
+	together, err := s.needOneNode(ctx, r)
+	return !together, err
 }
 
 // awaitReplacements waits until the workloads of these pods are available on other Nodes, unless they fit nowhere else.
+// A Node that another drain has cordoned counts as a place for them, because it will return.
 func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) error {
-	return d.awaitSurvey(ctx, func(ctx context.Context, _ *ledger, s *survey) error {
+	return d.awaitSurvey(ctx, func(ctx context.Context, l *ledger, s *survey) error {
 		for _, pod := range last {
 			w, _ := workloadOf(&pod)
 			r, err := s.replicas(ctx, w)
 			if err != nil {
 				return err
 			}
-			if r.available(d.Name)+r.unschedulable() == 0 && r.available() > 0 && (r.desired == nil || *r.desired > 1) {
+			if r.available(d.Name) > 0 || r.available() == 0 || r.desired != nil && *r.desired < 2 {
+				continue
+			}
+			others, err := s.otherNodes(ctx, &pod)
+			if err != nil {
+				return err
+			}
+			if own, _ := l.find(w, d.Name); own.unplaced(r) == 0 || slices.ContainsFunc(others, s.isDrained) {
 				return fmt.Errorf("%s only has an available pod on %s: %s", w, d.Name, s.reason(ctx, w, r))
 			}
 		}
@@ -220,6 +242,9 @@ func awaitSurvey(ctx context.Context, client kubernetes.Interface, timeout time.
 		if err != nil {
 			return err
 		}
+		l.evictions = slices.DeleteFunc(l.evictions, func(e eviction) bool {
+			return time.Since(e.Time) > evictionLifetime && !s.isDrained(e.Node)
+		})
 		if err := check(ctx, l, s); err != nil {
 			what, _, _ := strings.Cut(err.Error(), ":")
 			observe("waiting: " + what)

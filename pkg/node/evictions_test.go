@@ -79,6 +79,10 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 		s.add(replica("a", "w1", ready), replica("b", "w2", ready))
 		s.expect(s.drain("w1"), "")
 	}
+	withoutRoom := func(s site) {
+		s.add(replica("a", "w1", ready), replica("b", "w1", ready))
+		time.AfterFunc(10*time.Second, func() { s.add(replica("c", "", noRoom)) })
+	}
 	for name, run := range map[string]func(site){
 		"the next host waits for a new pod": func(s site) {
 			drainFirst(s)
@@ -112,7 +116,29 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 			s.expect(s.drain("w1"), "")
 		},
 		"unless it fits nowhere else": func(s site) {
+			withoutRoom(s)
+			s.expect(s.drain("w1"), "")
+		},
+		"it only lacks room because of another drain": func(s site) {
+			s.expect(s.drain("w2"), "")
+			withoutRoom(s)
+			s.expect(s.drain("w1"), "only has an available pod on w1")
+		},
+		"a pod that had no room before proves nothing": func(s site) {
 			s.add(replica("a", "w1", ready), replica("b", "w1", ready), replica("c", "", noRoom))
+			s.expect(s.drain("w1"), "only has an available pod on w1")
+		},
+		"replicas that share a disk move together": func(s site) {
+			mount := func(p *corev1.Pod) {
+				claim := &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data"}
+				p.Spec.Volumes = []corev1.Volume{{VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: claim}}}
+			}
+			s.add(replica("a", "w1", ready, mount), replica("b", "w1", ready, mount), &corev1.PersistentVolumeClaim{
+				ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "data"}, Spec: corev1.PersistentVolumeClaimSpec{VolumeName: "disk"},
+			}, &corev1.PersistentVolume{
+				ObjectMeta: metav1.ObjectMeta{Name: "disk"},
+				Spec:       corev1.PersistentVolumeSpec{AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteOnce}},
+			})
 			s.expect(s.drain("w1"), "")
 		},
 		"it only runs once": func(s site) {
@@ -125,9 +151,11 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 			s.expect(s.await(0), "")
 			s.expect(s.drain("w2"), "")
 		},
-		"a day later, the cause is another one": func(s site) {
+		"a day later, the cause is another one, unless the Node is still drained": func(s site) {
 			drainFirst(s)
 			time.Sleep(24 * time.Hour)
+			s.expect(s.drain("w2"), "1 of 2 pods")
+			s.uncordon("w1")
 			s.expect(s.await(time.Minute), "")
 		},
 		"the user has deleted the workload": func(s site) {

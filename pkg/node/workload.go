@@ -93,6 +93,11 @@ func (s *survey) inService(name string) bool {
 	return slices.ContainsFunc(s.nodes, func(n corev1.Node) bool { return n.Name == name && !n.Spec.Unschedulable })
 }
 
+// isDrained reports whether one of our commands has cordoned a Node.
+func (s *survey) isDrained(name string) bool {
+	return slices.ContainsFunc(s.nodes, func(n corev1.Node) bool { return n.Name == name && kube.NodeOf(&n).CordonedByUs })
+}
+
 func (s *survey) replicas(ctx context.Context, w workload) (replicas, error) {
 	if _, listed := s.pods[w.Namespace]; !listed {
 		list, err := s.client.CoreV1().Pods(w.Namespace).List(ctx, metav1.ListOptions{})
@@ -154,28 +159,57 @@ func (s *survey) isBound(ctx context.Context, r replicas, node string) (bool, er
 		if pod.Spec.NodeName != node {
 			return false, nil
 		}
-		selectors, err := s.volumeSelectors(ctx, &pod)
-		if err != nil {
+		if others, err := s.otherNodes(ctx, &pod); err != nil || len(others) > 0 {
 			return false, err
-		}
-		own := nodeaffinity.GetRequiredNodeAffinity(&pod)
-		if slices.ContainsFunc(s.nodes, func(n corev1.Node) bool {
-			fits, _ := own.Match(&n) // the scheduler doesn't use a Node after an error either
-			for _, selector := range selectors {
-				reaches, _ := selector.Match(&n)
-				fits = fits && reaches
-			}
-			return fits && n.Name != node
-		}) {
-			return false, nil
 		}
 	}
 	return true, nil
 }
 
-// volumeSelectors returns the selectors for the Nodes that can use a pod's PersistentVolumes.
-func (s *survey) volumeSelectors(ctx context.Context, pod *corev1.Pod) ([]*nodeaffinity.LazyErrorNodeSelector, error) {
-	var selectors []*nodeaffinity.LazyErrorNodeSelector
+// otherNodes returns the Nodes that a pod could move to, according to its own affinity and that of its volumes.
+func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (names []string, err error) {
+	volumes, err := s.volumes(ctx, pod)
+	if err != nil {
+		return nil, err
+	}
+	own := nodeaffinity.GetRequiredNodeAffinity(pod)
+	for _, n := range s.nodes {
+		fits, _ := own.Match(&n) // the scheduler doesn't use a Node after an error either
+		for _, volume := range volumes {
+			if affinity := volume.Spec.NodeAffinity; fits && affinity != nil && affinity.Required != nil {
+				fits, _ = nodeaffinity.NewLazyErrorNodeSelector(affinity.Required).Match(&n)
+			}
+		}
+		if fits && n.Name != pod.Spec.NodeName {
+			names = append(names, n.Name)
+		}
+	}
+	return names, nil
+}
+
+// needOneNode reports whether pods share a volume that only one Node can use at a time. They can only move together.
+func (s *survey) needOneNode(ctx context.Context, r replicas) (bool, error) {
+	users := map[string]string{}
+	for _, pod := range r.pods {
+		volumes, err := s.volumes(ctx, &pod)
+		if err != nil {
+			return false, err
+		}
+		for _, volume := range volumes {
+			modes := volume.Spec.AccessModes
+			manyNodes := slices.Contains(modes, corev1.ReadWriteMany) || slices.Contains(modes, corev1.ReadOnlyMany)
+			if user, used := users[volume.Name]; used && user != pod.Name && !manyNodes {
+				return true, nil
+			}
+			users[volume.Name] = pod.Name
+		}
+	}
+	return false, nil
+}
+
+// volumes returns the PersistentVolumes that a pod's claims are bound to.
+func (s *survey) volumes(ctx context.Context, pod *corev1.Pod) ([]*corev1.PersistentVolume, error) {
+	var volumes []*corev1.PersistentVolume
 	core := s.client.CoreV1()
 	for _, v := range pod.Spec.Volumes {
 		if v.PersistentVolumeClaim == nil {
@@ -183,18 +217,18 @@ func (s *survey) volumeSelectors(ctx context.Context, pod *corev1.Pod) ([]*nodea
 		}
 		claim, err := core.PersistentVolumeClaims(pod.Namespace).Get(ctx, v.PersistentVolumeClaim.ClaimName, metav1.GetOptions{})
 		var volume *corev1.PersistentVolume
-		if err == nil {
+		if err == nil && claim.Spec.VolumeName != "" {
 			volume, err = core.PersistentVolumes().Get(ctx, claim.Spec.VolumeName, metav1.GetOptions{})
 		}
 		switch {
 		case apierrors.IsNotFound(err):
 		case err != nil:
 			return nil, fmt.Errorf("reading the volumes of pod %s/%s: %w", pod.Namespace, pod.Name, err)
-		case volume.Spec.NodeAffinity != nil && volume.Spec.NodeAffinity.Required != nil:
-			selectors = append(selectors, nodeaffinity.NewLazyErrorNodeSelector(volume.Spec.NodeAffinity.Required))
+		case volume != nil:
+			volumes = append(volumes, volume)
 		}
 	}
-	return selectors, nil
+	return volumes, nil
 }
 
 // reason says why a workload lacks pods.

@@ -46,7 +46,7 @@ func (r *Updater) UpdateControllers(a plan.UpdateControllers) step.Step {
 				return err
 			}
 			for i, u := range updates {
-				if err := r.awaitTurn(ctx, u); err != nil {
+				if err := r.awaitTurn(ctx, a.Drain, u); err != nil {
 					return withRest(err, updates[i:])
 				}
 				restart := rollout.Restart(cp, u.Controller, lb.Pause(cp, u.Controller), step.Step{})

@@ -93,6 +93,22 @@ func TestInBatches(t *testing.T) {
 	}
 }
 
+func TestInterruptedWorkersHaveTheirOwnBatches(t *testing.T) {
+	workers := []*drift.Update{newWorker("a"), newWorker("b"), newWorker("c"), newWorker("d")}
+	workers[1].Service.Interrupted, workers[2].Service.Interrupted = true, true
+	var got string
+	err := inBatches(workers, 3, func(batch []*drift.Update) error {
+		for _, u := range batch {
+			got += u.Name()
+		}
+		got += ";"
+		return nil
+	})
+	if err != nil || got != "b;c;ad;" {
+		t.Errorf("got %s, %v", got, err)
+	}
+}
+
 func TestQuotaIn(t *testing.T) {
 	for setting, want := range map[string]int64{
 		`quota-backend-bytes: "67108864"`: 64 << 20, `quota-backend-bytes: 8589934592`: 8 << 30, ``: 2 << 30,

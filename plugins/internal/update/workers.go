@@ -57,7 +57,7 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 				return r.markRestarted(ctx, worker.node.Name, a.Marked)
 			}
 			err = inBatches(r.updates(a.Hosts), a.BatchSize, func(batch []*drift.Update) error {
-				if err := r.awaitTurn(ctx, batch...); err != nil {
+				if err := r.awaitTurn(ctx, a.Drain, batch...); err != nil {
 					return err
 				}
 				return host.Each(ctx, batch, 0, update)
@@ -71,23 +71,31 @@ func (r *Updater) UpdateWorkers(a plan.UpdateWorkers) step.Step {
 }
 
 // awaitTurn waits until these hosts may be interrupted. That doesn't apply to a host whose update was interrupted, because
-// the workloads may need it back first.
-func (r *Updater) awaitTurn(ctx context.Context, hosts ...*drift.Update) error {
+// the workloads may need it back first. An update that drains no host doesn't wait for workloads, because it may repair them.
+func (r *Updater) awaitTurn(ctx context.Context, drained []plan.Host, hosts ...*drift.Update) error {
 	var names []string
 	for _, u := range hosts {
 		if names = append(names, u.Name()); u.Service.Interrupted {
 			return nil
 		}
 	}
+	if !slices.ContainsFunc(hosts, func(u *drift.Update) bool { return u.In(drained) }) {
+		return r.gate.AwaitCheck(ctx, r.cp, names...)
+	}
 	return r.gate.Await(ctx, r.cp, names...)
 }
 
 // inBatches calls update for the workers, and stops after a batch with an error. Until the new settings work on one
-// worker, each batch has a single worker. A worker that update skips doesn't stop the run.
+// worker, each batch has a single worker. A worker that update skips doesn't stop the run. Workers whose update
+// was interrupted come first, and share no batch with the others.
 func inBatches(workers []*drift.Update, batchSize int, update func(batch []*drift.Update) error) error {
+	like := func(interrupted bool) func(*drift.Update) bool {
+		return func(u *drift.Update) bool { return u.Service.Interrupted == interrupted }
+	}
 	rest := machine.Filter(workers, func(u *drift.Update) bool { return u.Problem == nil })
+	rest = slices.Concat(machine.Filter(rest, like(true)), machine.Filter(rest, like(false)))
 	for size := 1; len(rest) > 0; {
-		batch := rest[:min(size, len(rest))]
+		batch := machine.Filter(rest[:min(size, len(rest))], like(rest[0].Service.Interrupted))
 		rest = rest[len(batch):]
 		if err := update(batch); err != nil {
 			return withRest(err, rest)

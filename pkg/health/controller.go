@@ -177,10 +177,13 @@ func (*diagnosis) failedDisk(c Controller) *Finding {
 }
 
 func (d *diagnosis) missingFile(c Controller) *Finding {
-	if len(c.Checkup.Missing) == 0 {
-		return nil
+	switch {
+	case len(c.Checkup.Missing) > 0:
+		return new(d.missingFiles(c.Host))
+	case c.LostCertificate:
+		return new(lostCertificate(c.Host, d.command("", "restart")))
 	}
-	return new(d.missingFiles(c.Host))
+	return nil
 }
 
 func (d *diagnosis) failedKubelet(c Controller) *Finding {
@@ -265,6 +268,11 @@ var (
 	otherCause  = regexp.MustCompile(`(?i)\bflag\b|denied|no space|too many open|read-only|timeout|locked|memory`)
 )
 
+// RejectsData reports whether the last error in k0s's log says that etcd's data is damaged.
+func (c Controller) RejectsData() bool {
+	return damagedData.MatchString(c.LastError) && !otherCause.MatchString(c.LastError)
+}
+
 func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	view, responds := d.Etcd.Views[c.MemberID]
 	if responds && len(view.Status.Errors) == 0 || responds && view.Status.Leader == 0 {
@@ -281,7 +289,7 @@ func (d *diagnosis) failedEtcd(c Controller) *Finding {
 	case !responds && c.API == nil: // an API server is only ready with its etcd, so a restart could cost the quorum
 		f = finding(EtcdDown, Unknown, c.Name, "etcd seems to work on "+theHosts+", but didn't respond").detail(f.Detail)
 		return new(f.fix(byHand("Try again. For a slow host, raise --request-timeout.")))
-	case !responds && damagedData.MatchString(c.LastError) && !otherCause.MatchString(c.LastError):
+	case !responds && c.RejectsData():
 		f = finding(EtcdDamaged, Problem, c.Name, "etcd's data is damaged on "+theHosts+"%s", d.quorumLoss()).detail(f.Detail)
 		return new(f.fix(d.rebuild("To get a new copy from the others", c)...))
 	case d.differs(c):

@@ -103,6 +103,12 @@ func (d *diagnosis) checkUnknown() {
 	if cause := d.objects().Unknown; cause != nil {
 		d.findings.add(finding(NotChecked, Unknown, "", "the objects in the cluster couldn't be read").detail(cause.Text))
 	}
+	for _, h := range d.Hosts() {
+		if h.Unchecked != nil && !d.isExplained(h.Name) {
+			d.findings.add(finding(NotChecked, Unknown, h.Name, "the files on "+theHosts+" couldn't be checked").
+				detail(h.Unchecked.Text).fix(byHand("Look for a mount that hangs. For a slow host, raise --request-timeout.")))
+		}
+	}
 	if d.Settings != nil && len(d.Settings.Unknown) > 0 {
 		f := finding(NotChecked, Unknown, "", "the settings couldn't be compared with the cluster file")
 		d.findings.add(f.detail(strings.Join(d.Settings.Unknown, "\n")))

@@ -489,6 +489,11 @@ func situations() []situation {
 			s.Objects.Nodes = []kube.Node{{Name: "cp1", ControlPlane: true}}
 		}},
 		{"kubelet.conf was deleted", FileMissing, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.Server, w.CA = "", "" })},
+		{"a worker's certificate is empty", FileMissing, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.LostCertificate = true })},
+		{"a controller's kubelet has no certificate", FileMissing, func(s healthy) { s.Controllers[0].LostCertificate = true }},
+		{"a ready worker depends on one controller", SettingsDiffer, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.Bypasses = true })},
+		{"a worker's disk hangs", NotChecked, onWorker(func(_ healthy, w *Worker, _ *kube.Node) { w.Unchecked = &Cause{Text: "timed out"} })},
+		{"keepalived.conf was overwritten", AddressUnassigned, func(s healthy) { s.balancer().NotIncluded = true }},
 		{"an audit policy was deleted", FileMissing, func(s healthy) { s.Controllers[1].Checkup.Missing = []string{"/etc/k0s/audit.yaml"} }},
 		{"etcd's data is on a tmpfs", DataInMemory, func(s healthy) { s.Controllers[1].Disk.InMemory = true }},
 		{"CoreDNS crashes", SystemPodDown, onWorker(func(s healthy, _ *Worker, _ *kube.Node) {

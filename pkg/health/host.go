@@ -57,6 +57,8 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 		return d.expiredKubelet(h), true
 	case len(h.Checkup.Missing) > 0:
 		return d.missingFiles(h), true
+	case h.LostCertificate && !h.Leaving:
+		return lostCertificate(h, d.command("", "apply")), true
 	case !h.Starts():
 		return stopped(h, k0s.WorkerService), true
 	case !w.Joined() && (d.lacksNode(h) || d.nodeIsDown(h.Node)) && d.kubeletsCanReport() && !d.busy():
@@ -68,12 +70,16 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case h.Renamed != "" && !d.node(h.Node).Ready && d.kubeletsCanReport():
 		return renamed(h, Problem), true
 	case w.Bypasses && (d.nodeIsDown(h.Node) || d.lacksNode(h)) && d.kubeletsCanReport():
-		return finding(NodeNotReady, Problem, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
-			fix(d.command("To change that", "apply")), true
+		return d.bypassing(h, NodeNotReady, Problem), true
 	case d.WorkerLacksNode(w) && d.kubeletsCanReport() && !d.busy():
 		return d.missingNode(h), true
 	}
 	return Finding{}, false
+}
+
+func (d *diagnosis) bypassing(h Host, id ID, severity Severity) Finding {
+	return finding(id, severity, h.Name, "the kubelet doesn't use the load balancer on "+theHosts).
+		fix(d.command("To change that", "apply"))
 }
 
 // lacksNode reports whether a worker is known to have no Node.
@@ -231,6 +237,9 @@ func (d *diagnosis) checkRisks() {
 	for _, h := range d.Workers {
 		if h.Disabled && !d.isExplained(h.Name) {
 			d.findings.add(NotEnabled(h.Host, k0s.WorkerService))
+		}
+		if h.Bypasses && h.Joined() && !d.isExplained(h.Name) && d.node(h.Node).Ready {
+			d.findings.add(d.bypassing(h.Host, SettingsDiffer, Warning))
 		}
 	}
 	for _, h := range d.Hosts() {

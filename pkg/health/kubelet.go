@@ -48,7 +48,7 @@ func (s *Snapshot) knowsNodes() bool {
 func (s *Snapshot) NodeRival(w Worker) string {
 	d, name := &diagnosis{Snapshot: s}, w.Kubelet.Node
 	for _, other := range s.Workers {
-		if other.ID != w.ID && (other.Kubelet.Node == name || other.Node == name) {
+		if other.ID != w.ID && (other.CA == "" || other.CA == w.CA) && (other.Kubelet.Node == name || other.Node == name) {
 			return other.Target
 		}
 	}
@@ -74,6 +74,14 @@ func (d *diagnosis) expiredOwnKubelet(c Controller) *Finding {
 		return nil
 	}
 	return new(d.expiredKubelet(c.Host))
+}
+
+// lostCertificate has a fix in which the kubelet joins again. We can't issue a certificate, because only the previous one
+// proves which Node belongs to a host.
+func lostCertificate(h Host, rejoin Action) Finding {
+	remove := runOn(h.Name, "To let it request a new one", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
+	return finding(FileMissing, Problem, h.Name, "the kubelet can't start again on "+theHosts+", because its certificate is "+
+		"missing or damaged").fix(remove, rejoin)
 }
 
 func (d *diagnosis) missingNode(h Host) Finding {

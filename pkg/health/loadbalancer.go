@@ -21,6 +21,8 @@ type LoadBalancer struct {
 	Expires  time.Time             `json:",omitzero"` // end of the health checks' client certificate
 	// KeepalivedStopped says that the host should run keepalived for the virtual address, but doesn't.
 	KeepalivedStopped bool `json:",omitempty"`
+	// NotIncluded says that keepalived's own configuration no longer includes the file with the virtual address.
+	NotIncluded bool `json:",omitempty"`
 	// Invalid says why HAProxy rejects the configuration that it would load now. It's only observed for ha status.
 	Invalid *Cause `json:",omitempty"`
 	// Setup is nil if the host couldn't be inspected.
@@ -139,6 +141,11 @@ func (d *diagnosis) balancerRow() Row {
 func (d *diagnosis) checkNextStart(b LoadBalancer, servers []haproxy.BackendServer) (findings Findings) {
 	for _, service := range b.NotAtBoot {
 		findings.add(NotEnabled(b.Host, service))
+	}
+	if b.NotIncluded {
+		findings.add(finding(AddressUnassigned, Problem, b.Name, "keepalived.conf has lost the virtual address on "+theHosts).
+			detail("It no longer includes kubectl-ha's file. If a tool writes it, add that line there, too.").
+			fix(d.command("To repair it", "apply")))
 	}
 	if diskFailed(b.Host) {
 		findings.add(diskFinding(b.Host, "haproxy"))

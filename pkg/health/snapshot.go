@@ -96,10 +96,14 @@ type Host struct {
 	NotAtBoot []string `json:",omitempty"`
 	// Kubelet is the client certificate of its kubelet. It's zero if there's none, or if that can't be read.
 	Kubelet kube.NodeCertificate `json:",omitzero"`
+	// LostCertificate says that its kubelet has joined, but that the file with its certificate is missing or damaged.
+	LostCertificate bool `json:",omitempty"`
 	// Renamed is the name that its kubelet uses at its next start, if its certificate has another one.
 	Renamed string `json:",omitempty"`
 	// Checkup is only observed for ha status.
 	Checkup k0s.Checkup `json:",omitzero"`
+	// Unchecked says why its Checkup is unknown, or why HAProxy couldn't check its configuration.
+	Unchecked *Cause `json:",omitempty"`
 
 	Unfinished Unfinished `json:",omitzero"`
 	Drift      Drift      `json:",omitzero"`

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"path"
-	"slices"
 	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
@@ -61,10 +60,9 @@ type Querier interface {
 	Query(ctx context.Context, script shell.Command) (string, error)
 }
 
-// Checkup looks at the host's disks, and for these files. It leaves out those that k0s creates.
+// Checkup looks at the host's disks, and for these files.
 func (n *Instance) Checkup(ctx context.Context, conn Querier, files []string) (Checkup, error) {
 	folders := []string{n.dataDir(), path.Join(n.dataDir(), "containerd"), n.kubeletRoot()}
-	files = slices.DeleteFunc(slices.Clone(files), n.Creates)
 	out, err := conn.Query(ctx, shell.Script(checkupScript, files...).
 		With("data", folders[0]).With("containerd", folders[1]).With("kubelet", folders[2]))
 	if err != nil {
@@ -87,6 +85,12 @@ func (n *Instance) Checkup(ctx context.Context, conn Querier, files []string) (C
 		}
 	}
 	return c, nil
+}
+
+// SharedFiles returns files that have to be the same on all controllers. If one is missing, k0s creates its own at its next
+// start, which the others reject. State has the rest of them.
+func (n *Instance) SharedFiles() []string {
+	return []string{path.Join(n.PKI(), "sa.key"), path.Join(n.PKI(), "sa.pub"), path.Join(n.PKI(), "etcd", "ca.crt")}
 }
 
 func (n *Instance) kubeletRoot() string {

@@ -17,6 +17,12 @@ var serverPattern = regexp.MustCompile(`(?m)^([ \t]*server:[ \t]+["']?)([^\s"'#]
 
 func (n *Instance) kubeletConfig() string { return path.Join(n.dataDir(), "kubelet.conf") }
 
+// KubeletFiles returns the kubelet's kubeconfig and its client certificate. Without them, k0s requests new ones.
+func (f Folders) KubeletFiles() []string {
+	n := Instance{DataDir: f.Data, KubeletRootDir: f.Kubelet}
+	return []string{n.kubeletConfig(), path.Join(n.kubeletRoot(), "pki", "kubelet-client-current.pem")}
+}
+
 // KubeletKubeconfig returns the kubeconfig of the host's kubelet, or nil if the kubelet hasn't joined yet.
 func (n *Instance) KubeletKubeconfig(ctx context.Context) ([]byte, error) {
 	data, err := n.Conn.ReadFile(ctx, n.kubeletConfig())
@@ -70,11 +76,12 @@ func (n *Instance) RestartKubelet(ctx context.Context) error {
 	return nil
 }
 
-// DeleteUnusedBridge deletes kube-router's bridge unless pods use it. A new Node gets other addresses for its pods, and
-// none of them could start while the bridge has a previous one.
+// DeleteUnusedBridge deletes kube-router's bridge, or fails if pods use it. A new Node gets other addresses for its pods,
+// and none of them could start while the bridge has a previous one.
 func (n *Instance) DeleteUnusedBridge(ctx context.Context) error {
 	const script = `ports=$(ls /sys/class/net/kube-bridge/brif 2>/dev/null) || exit 0
-[ -n "$ports" ] || ip link delete kube-bridge`
+[ -z "$ports" ] || { echo "pods of the deleted Node still use it: reboot the host" >&2; exit 1; }
+ip link delete kube-bridge`
 	if _, err := n.Conn.Output(ctx, shell.Script(script), nil); err != nil {
 		return fmt.Errorf("deleting kube-router's bridge: %w", err)
 	}

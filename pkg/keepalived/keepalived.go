@@ -198,6 +198,11 @@ func HandOver(addresses []netip.Addr) shell.Command {
 	return shell.Trusted(handOverScript).With("addresses", strings.Join(texts, " ")) //nolint:forbidigo // an embedded script
 }
 
+var includePattern = regexp.MustCompile(`(?m)^[ \t]*include[ \t]+` + regexp.QuoteMeta(IncludedPath) + `\b`)
+
+// Includes reports whether a configuration file includes the one at IncludedPath.
+func Includes(config []byte) bool { return includePattern.Match(config) }
+
 // Assigns reports whether a configuration file contains the address.
 func Assigns(config []byte, address netip.Addr) bool {
 	fields := bytes.FieldsFunc(config, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"/", r) })

@@ -78,6 +78,8 @@ func whyBroken(s *health.Snapshot, server Server) string {
 		switch {
 		case !c.EtcdData: // k0s would create an empty cluster
 			return "etcd's data is missing"
+		case c.Starts() && c.MemberID == 0 && c.RejectsData():
+			return "etcd's data is damaged"
 		case !isVoter(c, s.Etcd.Members):
 			return "etcd has another address for it"
 		}

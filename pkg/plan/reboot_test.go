@@ -209,6 +209,8 @@ func TestMaintenance(t *testing.T) {
 		}, "incomplete: cp1", "another address", "unmark", "!put-back"),
 		"it has lost its data": withServers(func(d draft) { inMaintenance("cp1")(d); dropData(d.cp(1)) },
 			"incomplete: cp1", "data is missing", "unmark", "!put-back"),
+		"its data is damaged": withServers(func(d draft) { d.markAs("cp1", health.RebootMark); d.damage(1) },
+			"incomplete: cp1", "data is damaged", "unmark", "!put-back"),
 		"the API needs it": single(func(draft) {}, "start-first(cp1)", "await-api"),
 		"during a recovery": single(func(d draft) { d.cp(1).Unfinished.Checkpoint = &k0s.Checkpoint{Unchanged: true} },
 			"refuse:", "!start-first"),

@@ -49,10 +49,12 @@ func keepsPods(name string) (before, after func(*site)) {
 	}
 }
 
+const kubeletCertificate = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem"
+
 // expireKubelet lets a kubelet's certificate expire while its host is off.
 func expireKubelet(name string) func(*site) {
 	return func(s *site) {
-		s.expireFileIn(name, "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem", 0)
+		s.expireFileIn(name, kubeletCertificate, 0)
 		s.sh(name, "sync")
 		s.must(s.host(name).Kill(s.t.Context()))
 		s.awaitCommand(guide[1], "k0s kubectl get node "+name+" | grep NotReady")
@@ -74,10 +76,24 @@ func kubeletIncidents() []incident {
 			cause: inOrder(notePods, func(s *site) { s.damageEtcd(cp1) }),
 			then:  inOrder(checkPods, on("ls /var/lib/kubectl-ha/etcd-*/member/snap/db /etc/cni/net.d/*", cp1)),
 		},
-		{name: "a worker's Node was deleted", finding: health.NodeMissing, cause: kubectl("delete node " + worker1)},
+		{
+			name: "a worker's Node was deleted", finding: health.NodeMissing, cause: kubectl("delete node " + worker1),
+			// The lab has no kube-router. This stands for its bridge, with a pod that ends a little later.
+			byHand: on("ip link add kube-bridge type bridge && ip link add pod master kube-bridge type veth && "+
+				"systemd-run sh -c 'sleep 8; ip link delete pod'", worker1),
+			then: on("! ip link show kube-bridge", worker1),
+		},
 		{name: "a controller's Node was deleted", finding: health.NodeMissing, cause: kubectl("delete node " + cp1)},
 		{name: "a worker's certificate has expired", finding: health.KubeletExpired, cause: expireKubelet(worker2)},
 		{name: "the certificate of a controller's kubelet has expired", finding: health.KubeletExpired, cause: expireKubelet(cp1)},
+		{name: "a worker's certificate is empty", finding: health.FileMissing, cause: on(": >"+kubeletCertificate, worker2)},
+		{name: "the certificate of a controller's kubelet was deleted", finding: health.FileMissing, cause: on("rm "+kubeletCertificate, cp1)},
+		{
+			name: "a worker depends on one controller", finding: health.SettingsDiffer,
+			cause: func(s *site) {
+				s.sh(worker2, fmt.Sprintf("sed -i s/%s/%s/ /var/lib/k0s/kubelet.conf", s.virtualAddress(), s.host(cp1).Address()))
+			},
+		},
 		{name: "kubelet.conf was deleted", finding: health.FileMissing, cause: on("rm /var/lib/k0s/kubelet.conf", worker2)},
 		{
 			name: "k0s's binary was deleted", finding: health.FileMissing,
@@ -130,6 +146,17 @@ func nodeIncidents() []incident {
 			cause:  on(`systemd-run -u crash sh -c 'while sleep 0.5; do pkill -KILL -f "[p]roxy-server-host"; done'`, worker2),
 			byHand: on("systemctl stop crash", worker2),
 		},
+		{
+			name: "a kubelet is too old", // the lab has no such kubelet, so this keeps writing that version into a Node
+			cause: func(s *site) {
+				nodes := s.api().Client.CoreV1().Nodes()
+				defer newLoadEvery(s.t, 200*time.Millisecond, func(ctx context.Context) error {
+					_, err := nodes.PatchStatus(ctx, worker2, []byte(`{"status":{"nodeInfo":{"kubeletVersion":"v1.30.0"}}}`))
+					return err
+				}).end()
+				s.keepSnapshot(health.VersionSkew)
+			},
+		},
 		{name: "a worker needs a reboot", finding: health.RebootNeeded, cause: on("touch /run/reboot-required", worker2)},
 		{name: "a worker is in maintenance", finding: health.Maintenance, cause: func(s *site) { s.ha(haMaintenance, 0, "start", worker2) }},
 	}
@@ -155,6 +182,10 @@ func failoverIncidents() []incident {
 		{
 			name: "keepalived is stopped", finding: health.AddressUnassigned, // the agents' connections stay behind
 			cause: func(s *site) { s.sh(s.activeBalancer(), "systemctl stop keepalived") },
+		},
+		{
+			name: "keepalived.conf was overwritten", finding: health.AddressUnassigned,
+			cause: on("echo '# Ansible managed' >/etc/keepalived/keepalived.conf", both...),
 		},
 		{
 			name: "a firewall blocks VRRP", finding: health.AddressDuplicate,

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -158,6 +159,14 @@ func componentIncidents() []incident {
 			cause: on(`printf '\t{' >>/etc/k0s/k0s.yaml && `+restart, cp1),
 		},
 		{
+			name: "k0s's service has a typo", finding: health.SettingsDiffer,
+			cause: on("sed -i '/^ExecStart=/s/$/ --debgu/' /etc/systemd/system/k0scontroller.service", cp2),
+		},
+		{
+			name: "the service account key was deleted", finding: health.FileMissing,
+			cause: on("mv "+pkiDir+"sa.key /root", cp2), byHand: on("mv /root/sa.key "+pkiDir, cp2),
+		},
+		{
 			name: "k0s's service was deleted", finding: health.ServiceMissing,
 			cause: on("systemctl disable --now k0scontroller && rm /etc/systemd/system/k0scontroller.service && "+
 				"systemctl daemon-reload", cp2),
@@ -193,7 +202,21 @@ func etcdIncidents() []incident {
 	const block = "iptables -%s INPUT -p tcp -m multiport --ports 2380 -j DROP"
 	return []incident{
 		{name: "etcd hangs", finding: health.EtcdDown, cause: func(s *site) { s.freezeEtcd(cp3) }},
-		{name: "etcd's data is damaged", finding: health.EtcdDamaged, cause: func(s *site) { s.damageEtcd(cp1) }},
+		{
+			name: "etcd's data is damaged during maintenance", finding: health.EtcdDamaged,
+			cause: func(s *site) {
+				s.ha(haMaintenance, 0, "start", cp1)
+				s.damageEtcd(cp1)
+				s.eventually("ha maintenance end gives up", func(ctx context.Context) error {
+					r := s.run(ctx, haMaintenance, "end", cp1, "-f", "cluster.yaml", "--yes")
+					if s.t.Log(r.stderr); !strings.Contains(r.stderr, "damaged") {
+						return fmt.Errorf("exit code %d", r.code)
+					}
+					return nil
+				})
+			},
+		},
+		{name: "the leader keeps changing", cause: (*site).changeLeaders},
 		{
 			name: "the repair of a damaged member was interrupted", finding: health.JoinUnfinished,
 			cause: func(s *site) {
@@ -265,6 +288,23 @@ func etcdIncidents() []incident {
 			cause: on(fmt.Sprintf(block, "I"), guide...), byHand: on(fmt.Sprintf(block, "D"), guide...),
 		},
 	}
+}
+
+// changeLeaders moves etcd's leader until ha status gets different answers from the members.
+func (s *site) changeLeaders() {
+	var clients []*clientv3.Client
+	var ids []uint64
+	for _, name := range guide {
+		clients, ids = append(clients, s.etcd(name)), append(ids, s.memberID(name))
+	}
+	defer s.keepSnapshot(health.EtcdSlow)
+	var turn atomic.Int32
+	defer newLoadEvery(s.t, 50*time.Millisecond, func(ctx context.Context) error {
+		i := int(turn.Add(1))
+		_, err := clients[i%len(guide)].MoveLeader(ctx, ids[(i+1)%len(guide)])
+		return err
+	}).end()
+	s.keepSnapshot(health.EtcdDisagrees)
 }
 
 // freezeEtcd stops etcd's process, and waits until the API server has noticed. Until its first check times out, /readyz repeats the
@@ -450,7 +490,7 @@ func lastIncidents() []incident {
 				s.backup(0, "--output-file", "before.tar.gz")
 				each((*lab.Host).Kill, cp2, cp3)(s)
 				s.write(clusterFile{members: controller(cp1)})
-				s.recover(0, "--from-backup", "before.tar.gz", replaceLab)
+				s.recover(0, "--from-backup", "before.tar.gz", replaceLab, "--powered-off="+cp2+","+cp3)
 				inOrder(resetFile, each((*lab.Host).Start, cp2, cp3))(s)
 			},
 			byHand: replaced(cp2, cp3),

@@ -59,6 +59,7 @@ func surviveAll(t *testing.T, hosts []string, writeFile func(*site), rows []inci
 				writeFile(s)
 				s.keepSnapshot(health.NoControlPlane)
 				s.mustInit()
+				s.awaitFinding("")
 			}
 			s := shared.in(sub)
 			defer func() {
@@ -76,7 +77,6 @@ func surviveAll(t *testing.T, hosts []string, writeFile func(*site), rows []inci
 }
 
 func (s *site) survive(row incident) {
-	s.awaitFinding("")
 	proof := fmt.Sprintf("before-%d", time.Now().Unix())
 	s.createObject(proof)
 	row.cause(s)
@@ -125,17 +125,14 @@ func (s *site) awaitFinding(id health.ID) (found health.Finding) {
 	var last string
 	ctx, cancel := context.WithTimeout(s.t.Context(), 4*time.Minute)
 	defer cancel()
-	const pause = 6 * time.Second // on a small machine, the command would otherwise slow down k0s's start
+	const pause = 3 * time.Second // on a small machine, the command would otherwise slow down k0s's start
 	err := kube.Wait(ctx, pause, func(ctx context.Context) error {
 		r := s.run(ctx, haStatus, "-f", "cluster.yaml", "-o", "json", "--request-timeout=10s")
 		var status struct{ Findings health.Findings }
 		if err := json.Unmarshal([]byte(r.stdout), &status); err != nil {
 			return fmt.Errorf("%w: %s", err, r.stderr)
 		}
-		findings := status.Findings
-		if id != health.EtcdSlow {
-			findings = findings.Without(health.EtcdSlow)
-		}
+		findings := status.Findings.Without(health.EtcdSlow)
 		if id == "" && len(findings) == 0 && r.code == 0 {
 			return nil
 		}
@@ -164,7 +161,8 @@ func (s *site) keepSnapshot(id health.ID) {
 		if err := errors.Join(json.Unmarshal(text, &snapshot), json.Compact(&compact, text)); err != nil {
 			return err
 		}
-		if findings := health.Diagnose(&snapshot).Findings.Without(health.EtcdSlow); len(findings) != 1 || findings[0].ID != id {
+		findings := health.Diagnose(&snapshot).Findings
+		if len(findings.With(id)) == 0 || len(findings.Without(id, health.EtcdSlow)) > 0 {
 			return fmt.Errorf("got %v", findings)
 		}
 		folder := filepath.Join(bin, "e2e-logs", filepath.Dir(s.t.Name()))

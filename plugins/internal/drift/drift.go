@@ -223,8 +223,11 @@ func (u *Update) describe() []Change {
 	if u.Service.Interrupted {
 		changes = append(changes, Change{"k0s", "finish an update that has started"})
 	}
-	if len(u.Service.Args) > 0 {
-		changes = append(changes, changesOf("flags", u.Install.Changes(u.Service.Args, u.Entry.ShowFlag))...)
+	for _, args := range [][]string{u.Service.Args, u.Facts.K0sArgs} { // an edited service only counts at the next start
+		if flags := u.Install.Changes(args, u.Entry.ShowFlag); len(args) > 0 && len(flags) > 0 {
+			changes = append(changes, changesOf("flags", flags)...)
+			break
+		}
 	}
 	return slices.Concat(changes, changesOf("environment", u.Install.EnvironmentChanges(u.Service.Environment)),
 		changesOf("files", machine.Paths(u.Files)))

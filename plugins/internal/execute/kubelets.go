@@ -32,8 +32,9 @@ func (e *Executor) renewKubelets(a plan.RenewKubelets) step.Step {
 
 func (e *Executor) restartKubelets(a plan.RestartKubelets) step.Step {
 	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
-		if m.In(a.Unregistered) {
-			if err := m.K0s.DeleteUnusedBridge(ctx); err != nil {
+		if m.In(a.Unregistered) { // Kubernetes deletes the pods of a deleted Node after about a minute
+			e.cp.Report.Host(m.Name()).Update("waiting until the previous Node's pods are gone")
+			if err := e.cp.Await(ctx, "the previous Node's pods are gone", m.K0s.DeleteUnusedBridge); err != nil {
 				return err
 			}
 		}

@@ -65,6 +65,7 @@ type assignment struct {
 	host   *HAProxyMachine
 	before []byte // the current file; nil if there's none
 	after  keepalived.Instance
+	inUse  bool // keepalived's own configuration includes the file
 }
 
 // assigns reports whether the host's current file has an address.
@@ -94,19 +95,18 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 		if err != nil {
 			return nil, "", h.At(err)
 		}
-		read := shell.Script("find /etc/keepalived -type f -name '*.conf' -exec cat {} + 2>/dev/null || true")
-		others, err := h.Conn.Output(ctx, read, nil)
+		others, err := h.readOthers(ctx)
 		if err != nil {
 			return nil, "", h.At(err)
 		}
 		hasItAnyway := included == nil && slices.Contains(h.Facts.Addresses, address)
-		if hasItAnyway || keepalived.Assigns([]byte(others), address) {
+		if hasItAnyway || keepalived.Assigns(others, address) {
 			return nil, fmt.Sprintf("%s already assigns %s by other means", h.Conn.Name(), address), nil
 		}
 		own, _ := netip.ParseAddr(h.Entry.Address()) // it may be a hostname
 		hosts = append(hosts, keepalived.Router{
 			Name: h.Conn.Name(), Address: own, Interfaces: h.Facts.Interfaces, Included: included,
-			Others: []byte(others),
+			Others: others,
 		})
 	}
 	previous := machine.Filter(lb.keptByAll(), func(kept netip.Addr) bool { return kept != address })
@@ -115,7 +115,7 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 		return nil, "", err
 	}
 	for i, h := range lb.Hosts {
-		plan = append(plan, assignment{h, hosts[i].Included, instances[i]})
+		plan = append(plan, assignment{h, hosts[i].Included, instances[i], keepalived.Includes(hosts[i].Others)})
 	}
 	return plan, "", nil
 }
@@ -124,6 +124,13 @@ func (lb *LoadBalancer) planAddress(ctx context.Context) (plan []assignment, rea
 func (h *HAProxyMachine) readIncluded(ctx context.Context) ([]byte, error) {
 	text, err := h.Conn.ReadFile(ctx, keepalived.IncludedPath)
 	return text, unlessAbsent(err)
+}
+
+// readOthers returns keepalived's own configuration files.
+func (h *HAProxyMachine) readOthers(ctx context.Context) ([]byte, error) {
+	read := shell.Script("find -L /etc/keepalived -type f -name '*.conf' -exec awk 1 {} + 2>/dev/null || true")
+	text, err := h.Conn.Output(ctx, read, nil)
+	return []byte(text), err
 }
 
 // checkVirtualAddress returns the reasons why the virtual address can't be assigned. If kubectl-ha doesn't have to
@@ -182,7 +189,7 @@ func AssignAddress(lb *LoadBalancer) step.Step {
 				return reason, err
 			}
 			for _, a := range plan {
-				if !bytes.Equal(a.before, a.after.Config()) {
+				if !a.inUse || !bytes.Equal(a.before, a.after.Config()) {
 					return "", nil
 				}
 			}

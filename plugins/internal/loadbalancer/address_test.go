@@ -42,7 +42,7 @@ func TestCheckVirtualAddress(t *testing.T) {
 		"address of a load balancer":   {"10.10.4.11", nil, false, nil},
 		"NAT":                          {"192.0.2.1", nil, false, nil},
 		"hostname":                     {"lb.example", nil, false, nil},
-		"assigned by another instance": {free, answer("find /etc/keepalived", "virtual_ipaddress {\n  "+free+"/24\n}"), false, nil},
+		"assigned by another instance": {free, answer("find -L /etc/keepalived", "virtual_ipaddress {\n  "+free+"/24\n}"), false, nil},
 		"assigned by hand": {free, func(w *machinetest.World) {
 			state := &w.Hosts["10.10.4.10"].State
 			state.Addresses = append(state.Addresses, netip.MustParseAddr(free))

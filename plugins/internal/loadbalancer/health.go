@@ -13,6 +13,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 )
@@ -31,6 +32,10 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		b.Service = cmp.Or(h.Facts.Services["haproxy"], "absent")
 		if err == nil {
 			b.Running = state.Running
+		}
+		if lb.VirtualAddress().IsValid() && len(h.virtual) > 0 {
+			others, err := h.readOthers(ctx)
+			b.NotIncluded = err == nil && !keepalived.Includes(others)
 		}
 		if err == nil && spec(lb.Config).Check == haproxy.CheckReadyz {
 			b.Expires = h.expires
@@ -71,23 +76,26 @@ func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddre
 	return &health.VirtualAddress{Address: address.String(), Holders: lb.Holders(ctx), Unreachable: unreachable}
 }
 
-// InvalidConfigs returns why HAProxy rejects the configuration that it would load now, by health.Host.ID.
-func (lb *LoadBalancer) InvalidConfigs(ctx context.Context) map[string]*health.Cause {
+// InvalidConfigs returns why HAProxy rejects the configuration that it would load now, and why it couldn't check
+// that. Both are by health.Host.ID.
+func (lb *LoadBalancer) InvalidConfigs(ctx context.Context) (invalid, unchecked map[string]*health.Cause) {
 	var mu sync.Mutex
-	causes := map[string]*health.Cause{}
+	invalid, unchecked = map[string]*health.Cause{}, map[string]*health.Cause{}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
 		if !h.hasService("haproxy") {
 			return nil
 		}
 		err := lb.client(h, h.certified).ValidatePresent(ctx)
-		if invalid, found := errors.AsType[*haproxy.ValidationError](err); found {
-			mu.Lock()
-			defer mu.Unlock()
-			causes[h.Entry.Conn.ID()] = machine.CauseOf(fmt.Errorf("%.500s", invalid.Output))
+		mu.Lock()
+		defer mu.Unlock()
+		if rejected, found := errors.AsType[*haproxy.ValidationError](err); found {
+			invalid[h.Entry.Conn.ID()] = machine.CauseOf(fmt.Errorf("%.500s", rejected.Output))
+		} else {
+			unchecked[h.Entry.Conn.ID()] = machine.CauseOf(err)
 		}
-		return nil // Health reports a host that doesn't respond
+		return nil
 	})
-	return causes
+	return invalid, unchecked
 }
 
 // headStart is how long Reach only tries from this machine. A firewall can make that attempt use up all the time.

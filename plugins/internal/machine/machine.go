@@ -106,6 +106,8 @@ type kubelet struct {
 	server      string               // URL of the API
 	ca          string               // fingerprint of the CA that it trusts
 	certificate kube.NodeCertificate // signed by that CA
+
+	lostCertificate bool // its file is missing or damaged
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

@@ -3,7 +3,10 @@ package machine
 import (
 	"cmp"
 	"context"
+	"encoding/pem"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -19,9 +22,12 @@ import (
 
 // readCertificate finds the Node that the host has the credentials for. Without them, it stays unknown.
 func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
-	if credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig); err == nil {
-		m.kubelet.certificate = kube.CertifiedNode(credentials, ca)
+	credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return
 	}
+	block, _ := pem.Decode(credentials)
+	m.kubelet.certificate, m.kubelet.lostCertificate = kube.CertifiedNode(credentials, ca), block == nil
 }
 
 // InspectKubelet reads the certificate of a controller's kubelet, if its service runs one. That's only needed for repairs,

@@ -21,7 +21,7 @@ func (m *Machine) Observed() health.Host {
 	if m.Inspected {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
-		h.Unfinished.Hooks, h.Kubelet = m.hooksPending, m.kubelet.certificate
+		h.Unfinished.Hooks, h.Kubelet, h.LostCertificate = m.hooksPending, m.kubelet.certificate, m.kubelet.lostCertificate
 		if h.Kubelet.Node != "" && h.Kubelet.Node != m.KubeletName() {
 			h.Renamed = m.KubeletName()
 		}
@@ -47,14 +47,20 @@ func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) hea
 	return w
 }
 
-// Checkup looks at the host's disks, and for the files that k0s needs to start. Those are its binary and these ones.
+// Checkup looks at the host's disks, and for the files that k0s needs to start. Those are its binary, these ones,
+// and the keys that all controllers share.
 func (m *Machine) Checkup(ctx context.Context, needed []config.NeededFile) (k0s.Checkup, error) {
 	var files []string
 	if args := m.Facts.K0sArgs; len(args) > 0 && path.IsAbs(args[0]) { // OpenRC's arguments lack the binary
 		files = append(files, args[0])
 	}
 	for _, file := range needed {
-		files = append(files, file.Path)
+		if !m.K0s.Creates(file.Path) {
+			files = append(files, file.Path)
+		}
+	}
+	if m.Entry.IsController() && !m.New {
+		files = append(files, m.K0s.SharedFiles()...)
 	}
 	return m.K0s.Checkup(ctx, m.Conn, files)
 }

@@ -17,21 +17,27 @@ import (
 
 // This file has the questions that only ha status asks. They're about the Nodes, and about the next reboot.
 
+// checkup has the fields of health.Host that checkups fills.
+type checkup struct {
+	result    k0s.Checkup
+	unchecked *health.Cause
+}
+
 // checkups looks at the disks and files of all hosts on which k0s is installed. The result is by health.Host.ID.
-func checkups(ctx context.Context, cp *controlplane.Scope) map[string]k0s.Checkup {
+func checkups(ctx context.Context, cp *controlplane.Scope) map[string]checkup {
 	var mu sync.Mutex
-	all := map[string]k0s.Checkup{}
+	all := map[string]checkup{}
 	_ = host.Each(ctx, machine.Filter(cp.Hosts(), (*machine.Machine).Installed), 0,
 		func(ctx context.Context, m *machine.Machine) error {
 			var needed []config.NeededFile
 			if c := cp.Find(m.ID()); c != nil {
 				needed = c.Config.NeededFiles()
 			}
-			checkup, err := m.Checkup(ctx, needed)
+			result, err := m.Checkup(ctx, needed)
 			mu.Lock()
 			defer mu.Unlock()
-			all[m.ID()] = checkup
-			return err // the inspection has just worked, and has the state of /var/lib
+			all[m.ID()] = checkup{result, machine.CauseOf(err)}
+			return nil
 		})
 	return all
 }

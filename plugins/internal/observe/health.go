@@ -10,7 +10,6 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcdclient"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
-	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
@@ -57,9 +56,9 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	var measured map[string]*etcd.Performance
 	var balancers []health.LoadBalancer
 	var pending []string
-	var checked map[string]k0s.Checkup
+	var checked map[string]checkup
 	var probes map[string]health.Probes
-	var invalid map[string]*health.Cause
+	var invalid, unvalidated map[string]*health.Cause
 	var pods []kube.SystemPod
 	var detour *health.Detour
 	var reach, podsUnknown error
@@ -75,7 +74,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
 	ask(func(ctx context.Context) { pending = pendingReboots(ctx, cp.Hosts(), lb.Hosts) })
 	ask(func(ctx context.Context) { checked = checkups(ctx, cp) })
-	ask(func(ctx context.Context) { invalid = lb.InvalidConfigs(ctx) })
+	ask(func(ctx context.Context) { invalid, unvalidated = lb.InvalidConfigs(ctx) })
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) {
 		ask(func(limited context.Context) {
 			objects = Objects(limited, ready)
@@ -108,16 +107,20 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {
 			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"
 		}
-		balancers[i].NeedsReboot, balancers[i].Invalid = slices.Contains(pending, b.Target), invalid[b.ID]
+		balancers[i].NeedsReboot = slices.Contains(pending, b.Target)
+		balancers[i].Invalid, balancers[i].Unchecked = invalid[b.ID], unvalidated[b.ID]
 		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
+	}
+	complete := func(h *health.Host) {
+		h.NeedsReboot, h.Checkup, h.Unchecked = slices.Contains(pending, h.Target), checked[h.ID].result, checked[h.ID].unchecked
 	}
 	for i, c := range s.Controllers {
 		s.Controllers[i].Performance, s.Controllers[i].Kubelets = measured[c.Name], probes[c.ID]
-		s.Controllers[i].NeedsReboot, s.Controllers[i].Checkup = slices.Contains(pending, c.Target), checked[c.ID]
+		complete(&s.Controllers[i].Host)
 	}
 	for _, m := range o.workers {
 		w := m.ObservedWorker(objects.Nodes, lb.Config)
-		w.NeedsReboot, w.Checkup = slices.Contains(pending, w.Target), checked[w.ID]
+		complete(&w.Host)
 		s.Workers = append(s.Workers, w)
 	}
 	s.DropRemoved()

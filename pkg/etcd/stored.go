@@ -40,19 +40,35 @@ func StoredView(ctx context.Context, files Files) (View, error) {
 	return view, nil
 }
 
-// parseLogStart returns the member ID and the cluster ID, which are the content of the second record. Each record is a
-// length, a protobuf message with two numbers and the content, and padding to 8 bytes (etcd v3.6.14, storage/wal).
-func parseLogStart(data []byte) (ids Status, err error) {
-	const lengthSize = 8
-	const number1, number2, bytes3 = 1 << 3, 2 << 3, 3<<3 | 2 // protobuf's tags: a field's position and type
-	first := (number(data, 0, 4) + 7) &^ 7
-	second := lengthSize + first
-	record := part(data, second+lengthSize, number(data, second, 4))
-	for _, tag := range []byte{number1, number2, bytes3} { // the type, the checksum and the length of the content
-		_, record = cutField(record, tag)
-	}
-	ids.ID, record = cutField(record, number1)
-	ids.Cluster, _ = cutField(record, number2)
+// record is an entry of the log. It's stored as a length, a protobuf message with these fields, and padding to 8 bytes
+// (etcd v3.6.14, storage/wal).
+type record struct {
+	kind, checksum uint64
+	content        []byte
+}
+
+const (
+	lengthSize               = 8
+	metadataRecord           = 1
+	number1, number2, bytes3 = 1 << 3, 2 << 3, 3<<3 | 2 // protobuf's tags: a field's position and type
+)
+
+// cutRecord returns the first record of a log, and the rest. If the record is incomplete, there's no rest.
+func cutRecord(log []byte) (r record, rest []byte) {
+	size := number(log, 0, 4)
+	message, end := part(log, lengthSize, size), lengthSize+(size+7)&^7
+	r.kind, message = cutField(message, number1)
+	r.checksum, message = cutField(message, number2)
+	_, r.content = cutField(message, bytes3)
+	return r, part(log, end, len(log)-end)
+}
+
+// parseLogStart returns the member ID and the cluster ID, which are the content of the second record.
+func parseLogStart(log []byte) (ids Status, err error) {
+	_, rest := cutRecord(log)
+	metadata, _ := cutRecord(rest)
+	ids.ID, rest = cutField(metadata.content, number1)
+	ids.Cluster, _ = cutField(rest, number2)
 	if ids.ID == 0 || ids.Cluster == 0 {
 		return ids, errDamaged
 	}

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
@@ -47,15 +48,16 @@ func (n *Instance) CheckRestore(ctx context.Context, b Backup) error {
 // StageRestore unpacks a backup beside the host's data, with a k0s binary. k0s can keep running.
 //
 // The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from
-// there. etcd's revision advances, so that clients read everything again.
+// there. etcd's revision advances, so that clients read everything again. Its cluster ID is new, so that it
+// rejects previous members.
 func (n *Instance) StageRestore(ctx context.Context, binary string, backup io.Reader, config []byte, now time.Time) error {
 	changed := repack(backup, func(name string) bool { return name != backupConfig && name != backupDescription },
 		func(to *tar.Writer) error { return addFile(to, &tar.Header{Name: backupConfig, Mode: 0o600}, config) })
 	defer changed.Close()
 	_, err := n.withData(ctx, shell.Script(stageRestore).With("k0s", binary).With("staged", n.stagedDir()), changed)
 	if err == nil {
-		staged := &Instance{Conn: n.Conn, DataDir: path.Join(n.stagedDir(), "data")}
-		err = etcd.AdvanceRevision(ctx, etcdFiles{staged}, now)
+		staged := etcdFiles{&Instance{Conn: n.Conn, DataDir: path.Join(n.stagedDir(), "data")}}
+		err = cmp.Or(etcd.AdvanceRevision(ctx, staged, now), etcd.SetClusterID(ctx, staged, uint64(now.UnixNano())))
 	}
 	if err != nil {
 		return fmt.Errorf("unpacking the backup: %w", err)

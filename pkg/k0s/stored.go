@@ -15,9 +15,15 @@ func (n *Instance) EtcdFiles() etcd.Files { return etcdFiles{n} }
 
 type etcdFiles struct{ *Instance }
 
+const findLastLog = `for file in "$1"/wal/*.wal; do :; done; `
+
 func (f etcdFiles) LogStart(ctx context.Context) ([]byte, error) {
-	const script = `for file in "$1"/wal/*.wal; do :; done; head -c 512 "$file" | base64`
-	return f.decode(ctx, shell.Script(script, f.memberDir()))
+	return f.decode(ctx, shell.Script(findLastLog+`head -c 1024 "$file" | base64`, f.memberDir()))
+}
+
+func (f etcdFiles) WriteLogStart(ctx context.Context, data []byte) error {
+	_, err := f.Conn.Output(ctx, shell.Script(findLastLog+`dd of="$file" conv=notrunc`, f.memberDir()), bytes.NewReader(data))
+	return err
 }
 
 func (f etcdFiles) Database(ctx context.Context, offset, size int) ([]byte, error) {

@@ -485,9 +485,10 @@ func lastIncidents() []incident {
 	const rename = "sed -i 's/name: %s$/name: %s/' /etc/k0s/k0s.yaml"
 	return []incident{
 		{
-			name: "two controllers return after a restore", finding: health.EtcdSplit,
+			name: "two controllers return after a second restore", finding: health.EtcdSplit,
 			cause: func(s *site) {
 				s.backup(0, "--output-file", "before.tar.gz")
+				s.recover(0, "--from-backup", "before.tar.gz", replaceLab) // k0s gives both the same cluster ID
 				each((*lab.Host).Kill, cp2, cp3)(s)
 				s.write(clusterFile{members: controller(cp1)})
 				s.recover(0, "--from-backup", "before.tar.gz", replaceLab, "--powered-off="+cp2+","+cp3)

@@ -601,7 +601,11 @@ func TestSavedSnapshots(t *testing.T) {
 	}
 	for _, path := range paths {
 		want, _, _ := strings.Cut(filepath.Base(path), ".")
-		expectOnly(t, path, Diagnose(load(t, path)).Findings.Without(EtcdSlow), ID(want))
+		findings := Diagnose(load(t, path)).Findings
+		if ID(want) != EtcdSlow { // the lab's disk often is
+			findings = findings.Without(EtcdSlow)
+		}
+		expectOnly(t, path, findings, ID(want))
 	}
 }
 
@@ -618,6 +622,9 @@ func TestEveryFindingIsTestedAndDocumented(t *testing.T) {
 		id := match[1]
 		if !slices.ContainsFunc(situations(), func(c situation) bool { return c.want == ID(id) }) {
 			t.Errorf("no situation has the finding %s", id)
+		}
+		if _, err := os.Stat("testdata/snapshots/" + id + ".json"); err != nil {
+			t.Errorf("the finding %s needs the snapshot that its incident saves: %v", id, err)
 		}
 		if !strings.Contains(string(page), "`"+id+"`") {
 			t.Errorf("docs/troubleshooting.md doesn't list the finding %s", id)

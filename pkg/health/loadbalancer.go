@@ -9,6 +9,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
+	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -144,7 +145,7 @@ func (d *diagnosis) checkNextStart(b LoadBalancer, servers []haproxy.BackendServ
 	}
 	if b.NotIncluded {
 		findings.add(finding(AddressUnassigned, Problem, b.Name, "keepalived.conf has lost the virtual address on "+theHosts).
-			detail("It no longer includes kubectl-ha's file. If a tool writes it, add that line there, too.").
+			detail("It lacks the line `include " + keepalived.IncludedPath + "`. If a tool writes the file, add it there, too.").
 			fix(d.command("To repair it", "apply")))
 	}
 	if diskFailed(b.Host) {

@@ -190,12 +190,16 @@ func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) erro
 			if r.available(d.Name) > 0 || r.available() == 0 || r.desired != nil && *r.desired < 2 {
 				continue
 			}
+			if own, _ := l.find(w, d.Name); own.unplaced(r) == 0 {
+				return fmt.Errorf("%s only has an available pod on %s: %s", w, d.Name, s.reason(ctx, w, r))
+			}
 			others, err := s.otherNodes(ctx, &pod)
 			if err != nil {
 				return err
 			}
-			if own, _ := l.find(w, d.Name); own.unplaced(r) == 0 || slices.ContainsFunc(others, s.isDrained) {
-				return fmt.Errorf("%s only has an available pod on %s: %s", w, d.Name, s.reason(ctx, w, r))
+			if i := slices.IndexFunc(others, func(n corev1.Node) bool { return returnsFor(&n, &pod) }); i >= 0 {
+				return fmt.Errorf("%s has no room while %s is drained, too: put that host back first, or use --batch-size=1", w,
+					others[i].Name)
 			}
 		}
 		return nil

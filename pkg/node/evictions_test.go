@@ -122,7 +122,14 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 		"it only lacks room because of another drain": func(s site) {
 			s.expect(s.drain("w2"), "")
 			withoutRoom(s)
-			s.expect(s.drain("w1"), "only has an available pod on w1")
+			s.expect(s.drain("w1"), "while w2 is drained")
+		},
+		"the other drained Node wouldn't accept it": func(s site) {
+			taints := []corev1.Taint{{Key: "gpu", Effect: corev1.TaintEffectNoSchedule}}
+			s.add(&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w3"}, Spec: corev1.NodeSpec{Taints: taints}})
+			s.expect(s.drain("w3"), "")
+			withoutRoom(s)
+			s.expect(s.drain("w1"), "")
 		},
 		"a pod that had no room before proves nothing": func(s site) {
 			s.add(replica("a", "w1", ready), replica("b", "w1", ready), replica("c", "", noRoom))

@@ -6,10 +6,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/go-logr/logr"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/retry"
+	scheduling "k8s.io/component-helpers/scheduling/corev1"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // taintAnnotation names the taint that Drain has added. So Uncordon finds it after an interruption, even if the cluster
@@ -39,6 +43,17 @@ func removeTaint(n *corev1.Node) (changed bool) {
 		return t.ToString() == added && t.TimeAdded != nil
 	})
 	return found
+}
+
+// returnsFor reports whether a command has drained a Node, and a pod tolerates the taints that the Node keeps afterwards.
+func returnsFor(n *corev1.Node, pod *corev1.Pod) bool {
+	n = n.DeepCopy()
+	removeTaint(n)
+	_, repels := scheduling.FindMatchingUntoleratedTaint(logr.Discard(), n.Spec.Taints, pod.Spec.Tolerations,
+		func(t *corev1.Taint) bool {
+			return t.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(t.Key, "node.kubernetes.io/")
+		}, true)
+	return kube.NodeOf(n).CordonedByUs && !repels
 }
 
 // update changes the Node, if it exists. Unlike a patch, that keeps the taints that others add at the same time.

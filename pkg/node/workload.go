@@ -167,7 +167,7 @@ func (s *survey) isBound(ctx context.Context, r replicas, node string) (bool, er
 }
 
 // otherNodes returns the Nodes that a pod could move to, according to its own affinity and that of its volumes.
-func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (names []string, err error) {
+func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (nodes []corev1.Node, err error) {
 	volumes, err := s.volumes(ctx, pod)
 	if err != nil {
 		return nil, err
@@ -181,10 +181,10 @@ func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (names []strin
 			}
 		}
 		if fits && n.Name != pod.Spec.NodeName {
-			names = append(names, n.Name)
+			nodes = append(nodes, n)
 		}
 	}
-	return names, nil
+	return nodes, nil
 }
 
 // needOneNode reports whether pods share a volume that only one Node can use at a time. They can only move together.

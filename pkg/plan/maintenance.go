@@ -90,6 +90,8 @@ func whyBroken(s *health.Snapshot, server Server) string {
 		return "k0s has no service"
 	case s.KubeletExpired(server.observed):
 		return "its kubelet's certificate has expired"
+	case server.observed.LostCertificate:
+		return "its kubelet's certificate is missing"
 	}
 	return ""
 }

@@ -222,6 +222,8 @@ func TestMaintenance(t *testing.T) {
 			d.markAs("w1", health.MaintenanceMark)
 			d.Workers[0].Bypasses = true
 		}, "put-back(w1)", "affects(w1)"),
+		"it has lost its certificate": withServers(func(d draft) { inMaintenance("w1")(d); d.Workers[0].LostCertificate = true },
+			"incomplete: w1", "unmark", "!put-back"),
 		"it was reset": withServers(func(d draft) { inMaintenance("w1")(d); d.Workers[0].Service = "absent" },
 			"incomplete: w1", "unmark", "!put-back"),
 	}.run(t, EndMaintenance{Host: "w1"})

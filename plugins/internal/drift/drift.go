@@ -223,14 +223,20 @@ func (u *Update) describe() []Change {
 	if u.Service.Interrupted {
 		changes = append(changes, Change{"k0s", "finish an update that has started"})
 	}
-	for _, args := range [][]string{u.Service.Args, u.Facts.K0sArgs} { // an edited service only counts at the next start
-		if flags := u.Install.Changes(args, u.Entry.ShowFlag); len(args) > 0 && len(flags) > 0 {
-			changes = append(changes, changesOf("flags", flags)...)
-			break
-		}
+	return slices.Concat(changes, changesOf("flags", u.flagChanges()),
+		changesOf("environment", u.Install.EnvironmentChanges(u.Service.Environment)), changesOf("files", machine.Paths(u.Files)))
+}
+
+// flagChanges compares the flags of the running k0s. If those are right, it compares the ones for its next start, unless the
+// service has quotes or variables that only the init system can resolve.
+func (u *Update) flagChanges() (lines []string) {
+	if len(u.Service.Args) > 0 {
+		lines = u.Install.Changes(u.Service.Args, u.Entry.ShowFlag)
 	}
-	return slices.Concat(changes, changesOf("environment", u.Install.EnvironmentChanges(u.Service.Environment)),
-		changesOf("files", machine.Paths(u.Files)))
+	if next := u.Facts.K0sArgs; len(lines) == 0 && len(next) > 0 && !strings.ContainsAny(strings.Join(next, ""), `\$%"'`) {
+		lines = u.Install.Changes(next, u.Entry.ShowFlag)
+	}
+	return lines
 }
 
 // dynamic reports whether k0s's dynamic configuration is enabled on the host, and stays so.

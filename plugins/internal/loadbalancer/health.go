@@ -35,7 +35,7 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		}
 		if lb.VirtualAddress().IsValid() && len(h.virtual) > 0 {
 			others, err := h.readOthers(ctx)
-			b.NotIncluded = err == nil && !keepalived.Includes(others)
+			b.NotIncluded = err == nil && !keepalived.Includes(others) && !keepalived.Assigns(others, lb.VirtualAddress())
 		}
 		if err == nil && spec(lb.Config).Check == haproxy.CheckReadyz {
 			b.Expires = h.expires

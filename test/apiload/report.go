@@ -59,6 +59,7 @@ type Report struct {
 	Told       int // retries because of a Retry-After header, on kept connections
 	Failures   []Failure
 	LongestGap time.Duration // between two successful requests
+	GapAt      time.Duration // when that gap began, since the start
 	P50, P99   time.Duration // duration of the successful requests, without those of distant clients
 }
 
@@ -97,7 +98,9 @@ func (j *journal) report(end time.Time) Report {
 	slices.Sort(latencies)
 	last := j.start
 	for _, at := range append(successes, end) {
-		r.LongestGap = max(r.LongestGap, at.Sub(last))
+		if gap := at.Sub(last); gap > r.LongestGap {
+			r.LongestGap, r.GapAt = gap, last.Sub(j.start)
+		}
 		last = at
 	}
 	r.P50, r.P99 = Percentile(latencies, 50), Percentile(latencies, 99)

@@ -99,8 +99,8 @@ func TestBenchRebootLoadBalancers(t *testing.T) {
 	s.write(clusterFile{members: controller(guide...), balancers: both, address: s.virtualAddress()})
 	s.mustInit()
 	for range 4 {
-		if gap := s.rebootBalancers(both).LongestGap; gap > 200*time.Millisecond {
-			t.Errorf("no request succeeded for %s", gap)
+		if r := s.rebootBalancers(both); r.LongestGap > 200*time.Millisecond {
+			t.Errorf("after %s, no request succeeded for %s", r.GapAt, r.LongestGap)
 		}
 	}
 }

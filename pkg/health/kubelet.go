@@ -81,7 +81,7 @@ func (d *diagnosis) expiredOwnKubelet(c Controller) *Finding {
 func lostCertificate(h Host, rejoin Action) Finding {
 	remove := runOn(h.Name, "To let it request a new one", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
 	return finding(FileMissing, Problem, h.Name, "the kubelet can't start again on "+theHosts+", because its certificate is "+
-		"missing or damaged").fix(remove, rejoin)
+		"missing or damaged").detail("If the kubelet has its own disk, first check that it's mounted.").fix(remove, rejoin)
 }
 
 func (d *diagnosis) missingNode(h Host) Finding {

@@ -32,12 +32,19 @@ type eviction struct {
 	Workload  workload  `json:"workload"`
 	Node      string    `json:"node"`
 	Available int       `json:"available"` // pods before the drain, on all Nodes
-	Stuck     int       `json:"stuck"`     // pods that already fit on no Node, such as those of a failed update
 	Time      time.Time `json:"time"`
+	// Stuck counts the pods of each revision that already fit on no Node, such as those of a failed update.
+	Stuck map[string]int `json:"stuckPods,omitempty"`
 }
 
 // unplaced counts the pods that fit on no Node because of the drain.
-func (e eviction) unplaced(r replicas) int { return max(0, r.unschedulable()-e.Stuck) }
+func (e eviction) unplaced(r replicas) int {
+	total := 0
+	for revision, count := range r.unschedulable() {
+		total += max(0, count-e.Stuck[revision])
+	}
+	return total
+}
 
 // ledger is the ConfigMap with the evictions.
 type ledger struct {
@@ -144,7 +151,7 @@ func (d *Drainer) noteEvictions(ctx context.Context, pods []corev1.Pod) (last []
 				last = append(last, pod)
 			}
 		}
-		return nil
+		return l.write(ctx, d.Client)
 	})
 	return last, err
 }
@@ -190,14 +197,14 @@ func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) erro
 			if r.available(d.Name) > 0 || r.available() == 0 || r.desired != nil && *r.desired < 2 {
 				continue
 			}
-			if own, _ := l.find(w, d.Name); own.unplaced(r) == 0 {
+			if own, _ := l.find(w, d.Name); own.unplaced(r) == 0 || r.startsElsewhere(d.Name) {
 				return fmt.Errorf("%s only has an available pod on %s: %s", w, d.Name, s.reason(ctx, w, r))
 			}
 			others, err := s.otherNodes(ctx, &pod)
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(others, func(n corev1.Node) bool { return returnsFor(&n, &pod) }); i >= 0 {
+			if i := slices.IndexFunc(others, func(n corev1.Node) bool { return kube.NodeOf(&n).CordonedByUs }); i >= 0 {
 				return fmt.Errorf("%s has no room while %s is drained, too: put that host back first, or use --batch-size=1", w,
 					others[i].Name)
 			}
@@ -209,10 +216,23 @@ func (d *Drainer) awaitReplacements(ctx context.Context, last []corev1.Pod) erro
 // AwaitWorkloads waits until the workloads that drains have evicted are as available as before, also those of earlier
 // runs. If the timeout is 0, it only forgets them. observe receives a line for what it waits for.
 func AwaitWorkloads(ctx context.Context, client kubernetes.Interface, timeout time.Duration, observe func(string)) error {
+	return protected(ctx, awaitRecovered(ctx, client, timeout, observe, func(eviction) bool { return true }))
+}
+
+// AwaitEvicted is like AwaitWorkloads, but only for the drain of this Node. Its error only describes the workloads.
+func (d *Drainer) AwaitEvicted(ctx context.Context) error {
+	return awaitRecovered(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, func(e eviction) bool { return e.Node == d.Name })
+}
+
+// awaitRecovered waits for the selected evictions, and forgets each one as soon as its workload has recovered.
+func awaitRecovered(ctx context.Context, client kubernetes.Interface, timeout time.Duration, observe func(string),
+	selected func(eviction) bool) error {
 	l, err := readLedger(ctx, client)
 	switch {
-	case err == nil && (timeout == 0 || len(l.evictions) == 0):
-		l.evictions = nil
+	case err == nil && !slices.ContainsFunc(l.evictions, selected):
+		return nil
+	case err == nil && timeout == 0:
+		l.evictions = slices.DeleteFunc(l.evictions, selected)
 		return l.write(ctx, client)
 	case timeout == 0:
 		return err
@@ -220,24 +240,27 @@ func AwaitWorkloads(ctx context.Context, client kubernetes.Interface, timeout ti
 	return awaitSurvey(ctx, client, timeout, observe, func(ctx context.Context, l *ledger, s *survey) error {
 		var errs []error
 		l.evictions = slices.DeleteFunc(l.evictions, func(e eviction) bool {
+			if !selected(e) {
+				return false
+			}
 			complete, err := s.checkRecovered(ctx, e, "")
 			errs = append(errs, err)
 			return complete
 		})
-		return errors.Join(errs...)
+		return errors.Join(append(errs, l.write(ctx, client))...)
 	})
 }
 
 func (d *Drainer) awaitSurvey(ctx context.Context, check func(context.Context, *ledger, *survey) error) error {
-	return awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, check)
+	return protected(ctx, awaitSurvey(ctx, d.Client, d.Options.WorkloadTimeout, d.observe, check))
 }
 
-// awaitSurvey calls a function with the present state until it succeeds, and saves its changes to the ledger.
+// awaitSurvey calls a function with the present state until it succeeds.
 func awaitSurvey(ctx context.Context, client kubernetes.Interface, timeout time.Duration, observe func(string),
 	check func(context.Context, *ledger, *survey) error) error {
 	limited, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %s", timeout))
 	defer cancel()
-	err := kube.Wait(limited, surveyInterval, func(ctx context.Context) error {
+	return kube.Wait(limited, surveyInterval, func(ctx context.Context) error {
 		l, err := readLedger(ctx, client)
 		if err != nil {
 			return err
@@ -254,8 +277,12 @@ func awaitSurvey(ctx context.Context, client kubernetes.Interface, timeout time.
 			observe("waiting: " + what)
 			return err
 		}
-		return l.write(ctx, client)
+		return nil
 	})
+}
+
+// protected adds the ways out to an error of awaitSurvey.
+func protected(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -119,6 +119,19 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 			withoutRoom(s)
 			s.expect(s.drain("w1"), "")
 		},
+		"one of its pods has found room": func(s site) {
+			withoutRoom(s)
+			time.AfterFunc(time.Second, func() { s.add(replica("d", "w2", unready)) })
+			s.expect(s.drain("w1"), "only has an available pod on w1")
+		},
+		"its template names the Node": func(s site) {
+			set := &appsv1.StatefulSet{ObjectMeta: metav1.ObjectMeta{Name: "owner"}}
+			set.Spec.Template.Spec.NodeName = "w1"
+			_, err := s.client.AppsV1().StatefulSets("default").Update(s.Context(), set, metav1.UpdateOptions{})
+			s.expect(err, "")
+			s.add(replica("a", "w1", ready), replica("b", "w1", ready))
+			s.expect(s.drain("w1"), "")
+		},
 		"it only lacks room because of another drain": func(s site) {
 			s.expect(s.drain("w2"), "")
 			withoutRoom(s)
@@ -134,6 +147,23 @@ func TestDrainsProtectWorkloads(t *testing.T) {
 		"a pod that had no room before proves nothing": func(s site) {
 			s.add(replica("a", "w1", ready), replica("b", "w1", ready), replica("c", "", noRoom))
 			s.expect(s.drain("w1"), "only has an available pod on w1")
+		},
+		"nor does it count once its update is undone": func(s site) {
+			stuck := replica("stuck", "", noRoom)
+			stuck.Labels[appsv1.StatefulSetRevisionLabel] = "2"
+			s.add(stuck)
+			withoutRoom(s)
+			time.AfterFunc(time.Second, func() { _ = s.client.CoreV1().Pods("default").Delete(s.Context(), "stuck", metav1.DeleteOptions{}) })
+			s.expect(s.drain("w1"), "")
+		},
+		"a workload that has recovered may break for another reason": func(s site) {
+			drainFirst(s)
+			s.expect(s.drainer("w2").AwaitEvicted(s.Context()), "")
+			s.expect(s.drainer("w1").AwaitEvicted(s.Context()), "1 of 2 pods")
+			s.add(replica("c", "cp3", ready))
+			s.expect(s.drainer("w1").AwaitEvicted(s.Context()), "")
+			s.expect(s.client.CoreV1().Pods("default").Delete(s.Context(), "c", metav1.DeleteOptions{}), "")
+			s.expect(s.await(time.Minute), "")
 		},
 		"replicas that share a disk move together": func(s site) {
 			mount := func(p *corev1.Pod) {

@@ -12,8 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/retry"
 	scheduling "k8s.io/component-helpers/scheduling/corev1"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
 // taintAnnotation names the taint that Drain has added. So Uncordon finds it after an interruption, even if the cluster
@@ -45,15 +43,15 @@ func removeTaint(n *corev1.Node) (changed bool) {
 	return found
 }
 
-// returnsFor reports whether a command has drained a Node, and a pod tolerates the taints that the Node keeps afterwards.
-func returnsFor(n *corev1.Node, pod *corev1.Pod) bool {
+// tolerates reports whether a pod tolerates the taints that a Node has while it's healthy and in service.
+func tolerates(pod *corev1.Pod, n *corev1.Node) bool {
 	n = n.DeepCopy()
 	removeTaint(n)
 	_, repels := scheduling.FindMatchingUntoleratedTaint(logr.Discard(), n.Spec.Taints, pod.Spec.Tolerations,
 		func(t *corev1.Taint) bool {
 			return t.Effect != corev1.TaintEffectPreferNoSchedule && !strings.HasPrefix(t.Key, "node.kubernetes.io/")
 		}, true)
-	return kube.NodeOf(n).CordonedByUs && !repels
+	return !repels
 }
 
 // update changes the Node, if it exists. Unlike a patch, that keeps the taints that others add at the same time.

@@ -46,6 +46,7 @@ type replicas struct {
 	pods     []corev1.Pod // without those that are being deleted
 	desired  *int32       // nil for an operator's kind
 	minReady int32        // seconds for which a pod has to be ready until it's available
+	pinned   bool         // its template names a Node
 	failure  string       // why it can't create pods
 }
 
@@ -60,17 +61,25 @@ func (r replicas) available(except ...string) int {
 	return count
 }
 
-// unschedulable counts the pods for which no Node has room, or the right labels.
-func (r replicas) unschedulable() int {
-	count := 0
+// startsElsewhere reports whether a pod has found room on another Node than this one, and hasn't ended.
+func (r replicas) startsElsewhere(node string) bool {
+	return slices.ContainsFunc(r.pods, func(pod corev1.Pod) bool {
+		ended := pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded
+		return pod.Spec.NodeName != "" && pod.Spec.NodeName != node && !ended
+	})
+}
+
+// unschedulable counts the pods of each revision for which no Node has room, or the right labels.
+func (r replicas) unschedulable() map[string]int {
+	counts := map[string]int{}
 	for _, pod := range r.pods {
 		if slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 			return c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable
 		}) {
-			count++
+			counts[pod.Labels[appsv1.DefaultDeploymentUniqueLabelKey]+pod.Labels[appsv1.StatefulSetRevisionLabel]]++
 		}
 	}
-	return count
+	return counts
 }
 
 // survey reads workloads. It lists the pods of each namespace, and the Nodes, only once.
@@ -121,6 +130,10 @@ func (s *survey) replicas(ctx context.Context, w workload) (replicas, error) {
 	return r, nil
 }
 
+func specified(desired *int32, minReady int32, template *corev1.PodTemplateSpec) replicas {
+	return replicas{desired: desired, minReady: minReady, pinned: template.Spec.NodeName != ""}
+}
+
 // specOf returns what a workload's own object says.
 func (s *survey) specOf(ctx context.Context, w workload) (replicas, error) {
 	apps, options := s.client.AppsV1(), metav1.GetOptions{}
@@ -130,7 +143,7 @@ func (s *survey) specOf(ctx context.Context, w workload) (replicas, error) {
 		if err != nil {
 			return replicas{}, err
 		}
-		r := replicas{desired: d.Spec.Replicas, minReady: d.Spec.MinReadySeconds}
+		r := specified(d.Spec.Replicas, d.Spec.MinReadySeconds, &d.Spec.Template)
 		for _, c := range d.Status.Conditions {
 			if c.Type == appsv1.DeploymentReplicaFailure {
 				r.failure = c.Message
@@ -142,13 +155,13 @@ func (s *survey) specOf(ctx context.Context, w workload) (replicas, error) {
 		if err != nil {
 			return replicas{}, err
 		}
-		return replicas{desired: set.Spec.Replicas, minReady: set.Spec.MinReadySeconds}, nil
+		return specified(set.Spec.Replicas, set.Spec.MinReadySeconds, &set.Spec.Template), nil
 	case "ReplicaSet":
 		set, err := apps.ReplicaSets(w.Namespace).Get(ctx, w.Name, options)
 		if err != nil {
 			return replicas{}, err
 		}
-		return replicas{desired: set.Spec.Replicas, minReady: set.Spec.MinReadySeconds}, nil
+		return specified(set.Spec.Replicas, set.Spec.MinReadySeconds, &set.Spec.Template), nil
 	}
 	return replicas{}, nil
 }
@@ -159,14 +172,14 @@ func (s *survey) isBound(ctx context.Context, r replicas, node string) (bool, er
 		if pod.Spec.NodeName != node {
 			return false, nil
 		}
-		if others, err := s.otherNodes(ctx, &pod); err != nil || len(others) > 0 {
+		if others, err := s.otherNodes(ctx, &pod); err != nil || len(others) > 0 && !r.pinned {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-// otherNodes returns the Nodes that a pod could move to, according to its own affinity and that of its volumes.
+// otherNodes returns the Nodes that a pod could move to, according to taints, its own affinity and that of its volumes.
 func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (nodes []corev1.Node, err error) {
 	volumes, err := s.volumes(ctx, pod)
 	if err != nil {
@@ -180,7 +193,7 @@ func (s *survey) otherNodes(ctx context.Context, pod *corev1.Pod) (nodes []corev
 				fits, _ = nodeaffinity.NewLazyErrorNodeSelector(affinity.Required).Match(&n)
 			}
 		}
-		if fits && n.Name != pod.Spec.NodeName {
+		if fits && n.Name != pod.Spec.NodeName && tolerates(pod, &n) {
 			nodes = append(nodes, n)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -20,18 +21,31 @@ import (
 
 // The incidents in this file have two workers, a controller that runs pods, two load balancers and the syncer.
 
-const worker1, worker2 = "worker-1", "worker-2"
+const worker1, worker2, spareWorker = "worker-1", "worker-2", "worker-3"
 
 func resetNodesFile(s *site) { s.writeNodesFile("") }
 
 // writeNodesFile writes the cluster file, with another flag for the second worker unless that's empty.
-func (s *site) writeNodesFile(flag string) {
+func (s *site) writeNodesFile(flag string, more ...member) {
 	members := slices.Concat(controllerWorker(guide[0]), controller(guide[1:]...), worker(worker1, worker2))
 	members[len(members)-1].flags = strings.Fields(flag)
 	s.write(clusterFile{
-		members: members, balancers: []string{loadBalancer, secondBalancer}, address: s.virtualAddress(),
+		members: append(members, more...), balancers: []string{loadBalancer, secondBalancer}, address: s.virtualAddress(),
 		more: []string{s.askForSyncer("")},
 	})
+}
+
+const spareDataDir = "/var/lib/k0s/own"
+
+func addSpareWorker(s *site) {
+	s.sh(spareWorker, "mkdir -p /var/lib/k0s/images "+spareDataDir+" && cp -r /var/lib/k0s/images "+spareDataDir)
+	s.writeNodesFile("", member{name: spareWorker, role: "worker", more: []string{"dataDir: " + spareDataDir}})
+	s.apply(0)
+}
+
+func removeSpareWorker(s *site) {
+	s.eject(0, spareWorker, "--yes")
+	s.must(s.host(spareWorker).Reset(s.t.Context()))
 }
 
 // kubectl returns a function that runs kubectl on a controller without a kubelet.
@@ -119,6 +133,11 @@ func nodeIncidents() []incident {
 		{
 			name: "a worker's disk is read-only", finding: health.DiskFull,
 			cause: on("mount --bind -o ro "+images+" "+images, worker2), byHand: on("umount -l "+images, worker2),
+		},
+		{
+			name: "a worker's own dataDir is read-only", finding: health.DiskFull,
+			cause:  inOrder(addSpareWorker, on("mount --bind -o ro "+spareDataDir+" "+spareDataDir, spareWorker)),
+			byHand: on("umount -l "+spareDataDir, spareWorker), then: removeSpareWorker,
 		},
 		{
 			name: "a worker has other flags than the file", finding: health.SettingsDiffer,
@@ -246,6 +265,28 @@ func rolloutIncidents() []incident {
 			},
 		},
 		{
+			name: "workloads that are broken or bound to a host",
+			cause: func(s *site) {
+				addSpareWorker(s)
+				s.deploy("bound", 1, 0, worker1)
+				s.deploy("broken", 1, 0, worker1, worker2)
+				node := s.sh(guide[1], "k0s kubectl get pods -l app=broken -o jsonpath={..nodeName}")
+				s.ha(haMaintenance, 0, "start", node) // it recovers from this drain
+				s.ha(haMaintenance, 0, "end", node)
+				kubectl("rollout status deployment/bound")(s)
+				kubectl("create quota none --hard=pods=0")(s)
+				kubectl("delete pods -l app=broken")(s)
+				s.reboots([]string{worker1, worker2, spareWorker}, func() {
+					s.ha(haReboot, 0, worker1, worker2, spareWorker, "--batch-size=2", "--workload-timeout=1m",
+						"--health-check=echo $KUBECTL_HA_NEXT_HOSTS >>batches")
+				})
+				if batches, _ := os.ReadFile(s.path("batches")); string(batches) != worker1+"\n"+worker2+" "+spareWorker+"\n" {
+					s.t.Errorf("got the batches %q", batches)
+				}
+			},
+			then: inOrder(kubectl("delete quota/none deployment/bound deployment/broken"), removeSpareWorker),
+		},
+		{
 			name: "evicted pods can't start again", finding: health.Interrupted,
 			cause: func(s *site) {
 				hasReadyPod := s.deploy("app", 2, 0, worker1, worker2)
@@ -264,6 +305,19 @@ func rolloutIncidents() []incident {
 				s.reboots([]string{worker2}, func() { s.ha(haReboot, 0, reboot...) })
 			},
 			then: kubectl("delete deployment app"),
+		},
+		{
+			name: "a removal follows a drain that has harmed a workload",
+			cause: func(s *site) {
+				addSpareWorker(s)
+				s.deploy("harmed", 2, 0, worker1, worker2)
+				kubectl("create quota none --hard=pods=0")(s)
+				s.ha(haMaintenance, 0, "start", worker1)
+				s.says(s.ha(haMaintenance, 0, "end", worker1), "Deployment default/harmed")
+				s.editFile("      dataDir:", "      reset: true\n      dataDir:")
+				s.says(s.apply(1, "--workload-timeout=10s"), "Deployment default/harmed")
+			},
+			then: inOrder(kubectl("delete quota/none deployment/harmed"), removeSpareWorker),
 		},
 	}
 }

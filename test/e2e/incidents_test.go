@@ -44,7 +44,7 @@ func TestIncidents(t *testing.T) {
 	surviveAll(t, []string{"guide"}, resetFile, slices.Concat(
 		hostIncidents(), componentIncidents(), etcdIncidents(), balancerIncidents(), restartIncidents(), addressIncidents(),
 		fileIncidents(), commandIncidents(), lastIncidents()))
-	surviveAll(t, []string{"guide", secondBalancer, worker1, worker2}, resetNodesFile, slices.Concat(
+	surviveAll(t, []string{"guide", secondBalancer, worker1, worker2, spareWorker}, resetNodesFile, slices.Concat(
 		kubeletIncidents(), nodeIncidents(), failoverIncidents(), rolloutIncidents()))
 }
 

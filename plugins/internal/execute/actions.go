@@ -165,7 +165,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.TakeOut:
 		return e.takeOut(a.Server)
 	case plan.PutBack:
-		return step.Step{Run: func(ctx context.Context) error { return e.putBack(ctx, a.Server) }}
+		return e.endMaintenance(a.Server)
 	case plan.Unmark:
 		return e.unmark(a.Servers)
 	case plan.RebootHosts:

@@ -98,6 +98,7 @@ func (l *removal) deleteObjects() step.Step {
 			if err != nil {
 				return err
 			}
+			rollout.EndDrain(ctx, l.cp, left.node, l.Inputs.Removal.Drain.WorkloadTimeout)
 			// The EtcdMember goes last, because after an interruption, the next run identifies the host by it.
 			err = errors.Join(
 				deleteObject(ctx, left.node, k.DeleteNode), deleteObject(ctx, left.controlNode, k.DeleteControlNode),
@@ -125,5 +126,8 @@ func (l *removal) record() step.Step {
 }
 
 func (l *removal) deleteNode() step.Step {
-	return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error { return k.DeleteNode(ctx, l.Node) })
+	return withAPI(l.cp, func(ctx context.Context, k *kube.Cluster) error {
+		rollout.EndDrain(ctx, l.cp, l.Node, l.Inputs.Removal.Drain.WorkloadTimeout)
+		return k.DeleteNode(ctx, l.Node)
+	})
 }

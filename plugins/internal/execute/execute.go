@@ -290,10 +290,8 @@ func (e *Executor) Execute(ctx context.Context, p plan.Plan) error {
 	if err := e.confirmAdoption(ctx, p[:1]); err != nil { // the stage's checks may have found more
 		return err
 	}
-	if r := stage.Removal; r != nil {
-		if err := e.gate().AwaitCheck(ctx, e.cp, r.Name); err != nil {
-			return err
-		}
+	if err := e.awaitRemoval(ctx, stage); err != nil {
+		return err
 	}
 	before := e.done.result
 	numbers := step.Numbered{

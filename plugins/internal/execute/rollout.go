@@ -22,6 +22,20 @@ func (e *Executor) gate() rollout.Gate {
 	return rollout.Gate{WorkloadTimeout: e.Rollout.Drain.WorkloadTimeout, HealthCheck: e.options.HealthCheck}
 }
 
+// awaitRemoval waits until a stage may remove its host, because ha apply can remove one after the other. A drain that
+// has begun doesn't wait for workloads, because it has to move them first.
+func (e *Executor) awaitRemoval(ctx context.Context, stage plan.Stage) error {
+	r := stage.Removal
+	if _, applies := e.goal.(plan.Apply); r == nil || !applies {
+		return nil
+	}
+	_, drains := plan.Find[plan.DrainTarget](plan.Plan{stage})
+	if own, _ := r.NodeIn(e.cp.State.Objects.Nodes); !drains || own.Cordoned {
+		return e.gate().AwaitCheck(ctx, e.cp, r.Name)
+	}
+	return e.gate().Await(ctx, e.cp, r.Name)
+}
+
 // observeForGoal adds the facts to the state that only some goals need.
 func (e *Executor) observeForGoal(ctx context.Context) error {
 	switch goal := e.goal.(type) {

@@ -232,6 +232,16 @@ func (e *Executor) takeOut(planned plan.Server) step.Step {
 	}}
 }
 
+func (e *Executor) endMaintenance(s plan.Server) step.Step {
+	return step.Step{Run: func(ctx context.Context) error {
+		if err := e.putBack(ctx, s); err != nil {
+			return err
+		}
+		rollout.EndDrain(ctx, e.cp, s.Node, rollout.RecoveryTime)
+		return nil
+	}}
+}
+
 // putBack gives a server its work again, once it's healthy.
 func (e *Executor) putBack(ctx context.Context, planned plan.Server) error {
 	if planned.Problem != nil {

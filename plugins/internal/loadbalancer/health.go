@@ -33,10 +33,6 @@ func (lb *LoadBalancer) Health(ctx context.Context) []health.LoadBalancer {
 		if err == nil {
 			b.Running = state.Running
 		}
-		if lb.VirtualAddress().IsValid() && len(h.virtual) > 0 {
-			others, err := h.readOthers(ctx)
-			b.NotIncluded = err == nil && !keepalived.Includes(others) && !keepalived.Assigns(others, lb.VirtualAddress())
-		}
 		if err == nil && spec(lb.Config).Check == haproxy.CheckReadyz {
 			b.Expires = h.expires
 		}
@@ -76,26 +72,41 @@ func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddre
 	return &health.VirtualAddress{Address: address.String(), Holders: lb.Holders(ctx), Unreachable: unreachable}
 }
 
-// InvalidConfigs returns why HAProxy rejects the configuration that it would load now, and why it couldn't check
-// that. Both are by health.Host.ID.
-func (lb *LoadBalancer) InvalidConfigs(ctx context.Context) (invalid, unchecked map[string]*health.Cause) {
+// Checkup has the fields of health.LoadBalancer that are about the next start of its services.
+type Checkup struct {
+	Invalid, Unchecked *health.Cause
+	NotIncluded        bool
+}
+
+// Checkups checks the configuration that HAProxy and keepalived would load now. The result is by health.Host.ID.
+func (lb *LoadBalancer) Checkups(ctx context.Context) map[string]Checkup {
 	var mu sync.Mutex
-	invalid, unchecked = map[string]*health.Cause{}, map[string]*health.Cause{}
+	all := map[string]Checkup{}
 	_ = lb.Each(ctx, func(ctx context.Context, h *HAProxyMachine) error {
-		if !h.hasService("haproxy") {
-			return nil
-		}
-		err := lb.client(h, h.certified).ValidatePresent(ctx)
-		mu.Lock()
-		defer mu.Unlock()
-		if rejected, found := errors.AsType[*haproxy.ValidationError](err); found {
-			invalid[h.Entry.Conn.ID()] = machine.CauseOf(fmt.Errorf("%.500s", rejected.Output))
-		} else {
-			unchecked[h.Entry.Conn.ID()] = machine.CauseOf(err)
+		if h.hasService("haproxy") {
+			c := lb.checkup(ctx, h)
+			mu.Lock()
+			defer mu.Unlock()
+			all[h.Entry.Conn.ID()] = c
 		}
 		return nil
 	})
-	return invalid, unchecked
+	return all
+}
+
+func (lb *LoadBalancer) checkup(ctx context.Context, h *HAProxyMachine) (c Checkup) {
+	err := lb.client(h, h.certified).ValidatePresent(ctx)
+	if rejected, found := errors.AsType[*haproxy.ValidationError](err); found {
+		c.Invalid = machine.CauseOf(fmt.Errorf("%.500s", rejected.Output))
+	} else {
+		c.Unchecked = machine.CauseOf(err)
+	}
+	if lb.VirtualAddress().IsValid() && len(h.virtual) > 0 {
+		others, err := h.readOthers(ctx)
+		c.NotIncluded = err == nil && !keepalived.Includes(others) && !keepalived.Assigns(others, lb.VirtualAddress())
+		c.Unchecked = cmp.Or(c.Unchecked, machine.CauseOf(err))
+	}
+	return c
 }
 
 // headStart is how long Reach only tries from this machine. A firewall can make that attempt use up all the time.

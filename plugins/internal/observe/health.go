@@ -58,7 +58,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	var pending []string
 	var checked map[string]checkup
 	var probes map[string]health.Probes
-	var invalid, unvalidated map[string]*health.Cause
+	var configs map[string]loadbalancer.Checkup
 	var pods []kube.SystemPod
 	var detour *health.Detour
 	var reach, podsUnknown error
@@ -74,7 +74,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	ask(func(ctx context.Context) { balancers = lb.Health(ctx) })
 	ask(func(ctx context.Context) { pending = pendingReboots(ctx, cp.Hosts(), lb.Hosts) })
 	ask(func(ctx context.Context) { checked = checkups(ctx, cp) })
-	ask(func(ctx context.Context) { invalid, unvalidated = lb.InvalidConfigs(ctx) })
+	ask(func(ctx context.Context) { configs = lb.Checkups(ctx) })
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) {
 		ask(func(limited context.Context) {
 			objects = Objects(limited, ready)
@@ -108,7 +108,8 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 			return h.Entry.Conn.Address() == b.Name && h.Facts.Services["keepalived"] != "active"
 		}
 		balancers[i].NeedsReboot = slices.Contains(pending, b.Target)
-		balancers[i].Invalid, balancers[i].Unchecked = invalid[b.ID], unvalidated[b.ID]
+		c := configs[b.ID]
+		balancers[i].Invalid, balancers[i].Unchecked, balancers[i].NotIncluded = c.Invalid, c.Unchecked, c.NotIncluded
 		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
 	}
 	complete := func(h *health.Host) {

@@ -74,6 +74,26 @@ func DrainNode(cp *controlplane.Scope, name string, options node.Options) step.S
 	}
 }
 
+// RecoveryTime is the longest time that EndDrain waits.
+const RecoveryTime = time.Minute
+
+// EndDrain is for commands that are done with a Node. It lets the evicted workloads recover, so that a later failure
+// doesn't look like the drain's. If they don't, it only warns. The Gate then keeps other hosts from following.
+func EndDrain(ctx context.Context, cp *controlplane.Scope, name string, timeout time.Duration) {
+	if name == "" {
+		return
+	}
+	k, err := cp.API(ctx)
+	if err == nil {
+		options := node.Options{WorkloadTimeout: min(timeout, RecoveryTime)}
+		d := node.Drainer{Client: k.Client, Name: name, Options: options, Observe: cp.Report.Host(name).Update}
+		err = d.AwaitEvicted(ctx)
+	}
+	if err != nil && ctx.Err() == nil {
+		cp.Report.Warn(fmt.Sprintf("waiting for the evicted workloads: %v", err))
+	}
+}
+
 // statusDelay is how long after its first heartbeat a kubelet has updated its Node. Until then, the Node has the status
 // from before the restart.
 const statusDelay = 2 * time.Second

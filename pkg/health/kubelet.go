@@ -127,11 +127,15 @@ func (d *diagnosis) checkSystemPods() {
 			}
 		}
 	}
-	if len(lines) > 0 {
-		d.findings.add(finding(SystemPodDown, Problem, "", "some of k0s's own pods don't work").detail(firstLines(lines)).
-			fix(byHand("Solve the cause.")).
-			otherwise(run("To see more about it", d.Selection.kubectl("-n", "kube-system", "describe", "pod", first)...)))
+	if len(lines) == 0 {
+		return
 	}
+	f := finding(SystemPodDown, Problem, "", "some of k0s's own pods don't work").detail(firstLines(lines)).
+		fix(byHand("Solve the cause."))
+	if first != "" {
+		f = f.otherwise(run("To see more about it", d.Selection.kubectl("-n", "kube-system", "describe", "pod", first)...))
+	}
+	d.findings.add(f)
 }
 
 // checkAgents checks konnectivity's agents. They need a Node, the load balancer, and all controllers.

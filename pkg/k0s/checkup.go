@@ -60,6 +60,15 @@ type Querier interface {
 	Query(ctx context.Context, script shell.Command) (string, error)
 }
 
+// ReadDisk returns the state of the disk with a folder, or nil if that doesn't exist.
+func ReadDisk(ctx context.Context, conn Querier, folder string) (*Disk, error) {
+	out, err := conn.Query(ctx, shell.Script(diskFunction+`disk "" "$1"`, folder))
+	if err != nil {
+		return nil, fmt.Errorf("checking the disk for %s: %w", folder, err)
+	}
+	return parseDisk(out, folder), nil
+}
+
 // Checkup looks at the host's disks, and for these files.
 func (n *Instance) Checkup(ctx context.Context, conn Querier, files []string) (Checkup, error) {
 	folders := []string{n.dataDir(), path.Join(n.dataDir(), "containerd"), n.kubeletRoot()}

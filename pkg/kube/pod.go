@@ -7,13 +7,15 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // SystemPod is a pod of one of k0s's own components that isn't ready.
 type SystemPod struct {
-	Name     string
+	Name     string    // empty if a Deployment has no pod
 	Node     string    // empty if it has none
 	Problem  string    // see PodProblem
 	Since    time.Time // when it was last ready, or was created
@@ -27,11 +29,22 @@ const systemPods = "k8s-app in (kube-dns,kube-proxy,kube-router,calico-node,cali
 // FailingSystemPods returns the pods of k0s's own components that aren't ready. A pod without a Node only counts
 // if its component has no ready one, because replicas avoid each other.
 func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
-	list, err := c.Client.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, metav1.ListOptions{LabelSelector: systemPods})
-	if err != nil {
+	selector := metav1.ListOptions{LabelSelector: systemPods}
+	var list *corev1.PodList
+	var deployments *appsv1.DeploymentList
+	var listing errgroup.Group
+	listing.Go(func() (err error) {
+		list, err = c.Client.CoreV1().Pods(metav1.NamespaceSystem).List(ctx, selector)
+		return err
+	})
+	listing.Go(func() (err error) {
+		deployments, err = c.Client.AppsV1().Deployments(metav1.NamespaceSystem).List(ctx, selector)
+		return err
+	})
+	if err := listing.Wait(); err != nil {
 		return nil, fmt.Errorf("listing k0s's pods: %w", err)
 	}
-	var failing []SystemPod
+	failing := missingPods(deployments.Items, list.Items)
 	for _, pod := range list.Items {
 		p := SystemPod{Name: pod.Name, Node: pod.Spec.NodeName, Problem: PodProblem(&pod, nil), Since: pod.CreationTimestamp.Time}
 		if p.Problem == "" {
@@ -53,6 +66,25 @@ func (c *Cluster) FailingSystemPods(ctx context.Context) ([]SystemPod, error) {
 		}
 	}
 	return failing, nil
+}
+
+// missingPods returns an entry for each Deployment whose component has no pod. Users may scale one down, unless it's DNS.
+func missingPods(deployments []appsv1.Deployment, pods []corev1.Pod) (missing []SystemPod) {
+	for _, d := range deployments {
+		component, reason := d.Labels["k8s-app"], ""
+		for _, condition := range d.Status.Conditions {
+			if condition.Type == appsv1.DeploymentReplicaFailure {
+				reason = condition.Message
+			}
+		}
+		if component == "kube-dns" && d.Spec.Replicas != nil && *d.Spec.Replicas == 0 {
+			reason = "it's scaled to 0"
+		}
+		if reason != "" && !slices.ContainsFunc(pods, func(pod corev1.Pod) bool { return pod.Labels["k8s-app"] == component }) {
+			missing = append(missing, SystemPod{Problem: "Deployment " + d.Name + " has no pod: " + reason, Since: d.CreationTimestamp.Time})
+		}
+	}
+	return missing
 }
 
 // PodProblem returns the pod's name and node, and the reason why it isn't ready. It returns "" for a pod that's ready,

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -86,5 +87,28 @@ func TestPodProblem(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 		})
+	}
+}
+
+func TestMissingPods(t *testing.T) {
+	refused := []appsv1.DeploymentCondition{{Type: appsv1.DeploymentReplicaFailure, Message: "exceeded quota"}}
+	for name, c := range map[string]struct {
+		component  string
+		replicas   int32
+		conditions []appsv1.DeploymentCondition
+		pods, want int
+	}{
+		"DNS is scaled down":               {"kube-dns", 0, nil, 0, 1},
+		"the user has other pods for DNS":  {"kube-dns", 0, nil, 1, 0},
+		"its pods are about to be created": {"kube-dns", 2, nil, 0, 0},
+		"another component is scaled down": {"metrics-server", 0, nil, 0, 0},
+		"its pods are refused":             {"metrics-server", 1, refused, 0, 1},
+	} {
+		meta := metav1.ObjectMeta{Labels: map[string]string{"k8s-app": c.component}}
+		d := appsv1.Deployment{ObjectMeta: meta}
+		d.Spec.Replicas, d.Status.Conditions = &c.replicas, c.conditions
+		if got := missingPods([]appsv1.Deployment{d}, []corev1.Pod{{ObjectMeta: meta}}[:c.pods]); len(got) != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
 	}
 }

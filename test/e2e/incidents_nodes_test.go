@@ -166,6 +166,12 @@ func nodeIncidents() []incident {
 			byHand: on("systemctl stop crash", worker2),
 		},
 		{
+			name: "DNS was scaled down", finding: health.SystemPodDown, // the lab has no CoreDNS, so this stands for it
+			cause: inOrder(kubectl("-n kube-system create deployment dns --image=dns --replicas=0"),
+				kubectl("-n kube-system label deployment dns k8s-app=kube-dns")),
+			byHand: kubectl("-n kube-system delete deployment dns"),
+		},
+		{
 			name: "a kubelet is too old", // the lab has no such kubelet, so this keeps writing that version into a Node
 			cause: func(s *site) {
 				nodes := s.api().Client.CoreV1().Nodes()
@@ -197,6 +203,11 @@ func failoverIncidents() []incident {
 				s.says(s.status(1, "-f", "cluster.yaml"), "haproxy.cfg:1]")
 			},
 			byHand: on("sed -i 1d /etc/haproxy/haproxy.cfg", loadBalancer),
+		},
+		{
+			name: "a load balancer's disk is read-only", finding: health.DiskFull,
+			cause:  on("mount --bind -o ro /var/lib/haproxy /var/lib/haproxy", loadBalancer),
+			byHand: on("umount -l /var/lib/haproxy", loadBalancer),
 		},
 		{
 			name: "keepalived is stopped", finding: health.AddressUnassigned, // the agents' connections stay behind

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/keepalived"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -76,9 +78,11 @@ func (lb *LoadBalancer) ObserveAddress(ctx context.Context) *health.VirtualAddre
 type Checkup struct {
 	Invalid, Unchecked *health.Cause
 	NotIncluded        bool
+	Disk               *k0s.Disk // on which HAProxy creates its socket
 }
 
-// Checkups checks the configuration that HAProxy and keepalived would load now. The result is by health.Host.ID.
+// Checkups checks the configuration that HAProxy and keepalived would load now, and the disk. The result is by
+// health.Host.ID.
 func (lb *LoadBalancer) Checkups(ctx context.Context) map[string]Checkup {
 	var mu sync.Mutex
 	all := map[string]Checkup{}
@@ -95,6 +99,9 @@ func (lb *LoadBalancer) Checkups(ctx context.Context) map[string]Checkup {
 }
 
 func (lb *LoadBalancer) checkup(ctx context.Context, h *HAProxyMachine) (c Checkup) {
+	var diskErr error
+	var reading sync.WaitGroup
+	reading.Go(func() { c.Disk, diskErr = k0s.ReadDisk(ctx, h.Conn, path.Dir(haproxy.DefaultSocketPath)) })
 	err := lb.client(h, h.certified).ValidatePresent(ctx)
 	if rejected, found := errors.AsType[*haproxy.ValidationError](err); found {
 		c.Invalid = machine.CauseOf(fmt.Errorf("%.500s", rejected.Output))
@@ -106,6 +113,8 @@ func (lb *LoadBalancer) checkup(ctx context.Context, h *HAProxyMachine) (c Check
 		c.NotIncluded = err == nil && !keepalived.Includes(others) && !keepalived.Assigns(others, lb.VirtualAddress())
 		c.Unchecked = cmp.Or(c.Unchecked, machine.CauseOf(err))
 	}
+	reading.Wait()
+	c.Unchecked = cmp.Or(c.Unchecked, machine.CauseOf(diskErr))
 	return c
 }
 

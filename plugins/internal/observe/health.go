@@ -109,6 +109,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 		}
 		balancers[i].NeedsReboot = slices.Contains(pending, b.Target)
 		c := configs[b.ID]
+		balancers[i].Disk = cmp.Or(c.Disk, b.Disk)
 		balancers[i].Invalid, balancers[i].Unchecked, balancers[i].NotIncluded = c.Invalid, c.Unchecked, c.NotIncluded
 		balancers[i].KeepalivedStopped = s.Endpoint.VirtualAddress != nil && slices.ContainsFunc(lb.Hosts, stopped)
 	}

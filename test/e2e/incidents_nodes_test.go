@@ -326,7 +326,7 @@ func rolloutIncidents() []incident {
 				s.ha(haMaintenance, 0, "start", worker1)
 				s.says(s.ha(haMaintenance, 0, "end", worker1), "Deployment default/harmed")
 				s.editFile("      dataDir:", "      reset: true\n      dataDir:")
-				s.says(s.apply(1, "--workload-timeout=10s"), "Deployment default/harmed")
+				s.says(s.apply(1, "--delete-data", "--workload-timeout=10s"), "Deployment default/harmed")
 			},
 			then: inOrder(kubectl("delete quota/none deployment/harmed"), removeSpareWorker),
 		},

@@ -21,6 +21,7 @@ builds:
       - -trimpath
       - -buildvcs=true # --version prints the version that the go command stores
       - -tags=grpcnotrace # nothing shows gRPC's traces, and this keeps the archives below 20 MB
+      - -gcflags=github.com/kubectl-ha/...=-l # inlining our own code adds 0.8 MB, and that code mostly waits for hosts
     ldflags:
       - -s -w
       - -X github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall.release={{ mustReadFile "bin/syncer-files" }}

@@ -77,7 +77,7 @@ test: ## Run the tests that every change has to pass
 
 .PHONY: unit
 unit: ## Run the unit tests with the race detector
-	CGO_ENABLED=1 $(GO) test -race ./...
+	CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false ./...
 
 .PHONY: simulator
 simulator: ## Run the simulator's fixed set of scenarios

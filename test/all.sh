@@ -26,9 +26,10 @@ run() { # PRIORITY TARGET...
 # The end-to-end tests need the lab's images. The first time, these take minutes to build, so start right away.
 go run ./test/lab/labctl image >"$logs/lab-image.log" 2>&1 &
 # Later builds reuse these packages, also the stand-in's. Builds that run at the same time would each compile them.
-run 0 build || exit 1
+# With less garbage collection, the compiler is faster. The end-to-end tests keep the default, because they measure memory.
+GOGC=300 run 0 build || exit 1
 # TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
-run 10 image unit simulator haproxy standin alerts &
+GOGC=300 run 10 image unit simulator haproxy standin alerts &
 others=$!
 run 0 e2e
 failed=$?

@@ -72,14 +72,17 @@ func (b *builder) run(ctx context.Context) error {
 	return b.pack(program, paths, everything)
 }
 
+// compileFlags save time on Kubernetes's own packages. The others share Go's cache with the plugins.
+const compileFlags = "-gcflags=k8s.io/kubernetes/...=-l -dwarf=false"
+
 // build compiles a package, unless the stamp shows that the result is up to date.
 func (b *builder) build(ctx context.Context, path, pkg, stamp string) error {
 	if fresh(path, stamp) {
 		return nil
 	}
 	fmt.Fprintf(b.log, "building %s\n", pkg)
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", linkFlags(), "-o", path, pkg)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", compileFlags, "-ldflags", linkFlags(), "-o", path, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOGC=300")
 	cmd.Stdout, cmd.Stderr = b.log, b.log
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("go build %s: %w", pkg, err)

@@ -145,6 +145,7 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hakubeconfig, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hareboot, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/harestart, desc: commands don't import each other}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/harotate, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hamaintenance, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/hastatus, desc: commands don't import each other}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/habackup, desc: commands don't import each other}
@@ -164,6 +165,7 @@ linters:
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/execute, desc: it changes hosts}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/join, desc: it changes hosts}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout, desc: it changes hosts}
+            - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/rotate, desc: it changes hosts}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall, desc: it changes hosts}
             - {pkg: github.com/kubectl-ha/kubectl-ha/plugins/internal/update, desc: it changes hosts}
   exclusions:

@@ -69,7 +69,7 @@ CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestSyncer|TestFailover|Te
 # The parts of these tests that `make test` skips.
 NOT_CORE := TestUpdate/rollback|TestEjectUnderLoad/(replace_a_follower|the_leader|down_to_one)
 # Slow end-to-end tests, which interrupt commands and break hosts in many ways.
-TORTURE := TestInterrupted|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestMove|TestRestore
+TORTURE := TestInterrupted|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestMove|TestRestore|TestRotate
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
@@ -184,6 +184,11 @@ bench-apply: build ## Make one large edit under load, and measure a second run (
 .PHONY: bench-reboot
 bench-reboot: build ## Measure what clients notice while all hosts reboot (15 minutes)
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchReboot ./test/e2e/
+
+.PHONY: bench-rotate
+bench-rotate: build ## Replace all keys twice under load, and go back once (a real k0s; 30 minutes)
+	$(GO) build -o $(BIN)/ ./test/lab/apiuser
+	$(GO) test -tags e2e,bench -count=1 -timeout 90m -v -run TestBenchRotate ./test/e2e/
 
 .PHONY: bench-upgrade
 bench-upgrade: build ## Measure an upgrade of controllers and workers with pods (K0S_BINARY and the newer K0S_UPGRADE)

@@ -26,6 +26,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/harecover"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hareset"
 	"github.com/kubectl-ha/kubectl-ha/plugins/harestart"
+	"github.com/kubectl-ha/kubectl-ha/plugins/harotate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/hastatus"
 	"github.com/kubectl-ha/kubectl-ha/plugins/havalidate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
@@ -43,7 +44,7 @@ func groups() []group {
 		{"Manage the cluster with its file", commands{haapply.New, havalidate.New, hakubeconfig.New}},
 		{"Make a single change", commands{hainit.New, hajoin.New, haeject.New, hareset.New}},
 		{"Look at the cluster", commands{hastatus.New, etcdmembers.New}},
-		{"Maintain the hosts", commands{hareboot.New, harestart.New, hamaintenance.New}},
+		{"Maintain the hosts", commands{hareboot.New, harestart.New, hamaintenance.New, harotate.New}},
 		{"Back up and recover", commands{habackup.New, harecover.New}},
 	}
 }

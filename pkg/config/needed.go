@@ -64,9 +64,8 @@ func (o Object) EncryptionConfig() string {
 
 // StorageFlags returns the flags that an API server needs to understand the cluster's data, besides the encryption keys.
 func (o Object) StorageFlags() []string {
-	ranges := cmp.Or(o.text("spec", "network", "serviceCIDR"), "10.96.0.0/12") // k0s's default
 	return []string{
-		"--service-cluster-ip-range=" + ranges,
+		"--service-cluster-ip-range=" + o.serviceCIDR(),
 		"--etcd-prefix=" + cmp.Or(o.text("spec", "api", "extraArgs", "etcd-prefix"), "/registry"),
 	}
 }

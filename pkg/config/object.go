@@ -2,11 +2,15 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"math"
+	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -347,4 +351,60 @@ func (o Object) WithFieldsOf(other Object, paths ...string) Object {
 		}
 	}
 	return c
+}
+
+// Text returns the string at a path such as "spec.api.address", or "".
+func (o Object) Text(path string) string { return o.text(strings.Split(path, ".")...) }
+
+// WithTexts returns a copy with these strings at their paths. An empty string deletes its field, and the mappings that
+// are empty afterwards.
+func (o Object) WithTexts(texts map[string]string) Object {
+	c := o.Clone()
+	for path, text := range texts {
+		names := strings.Split(path, ".")
+		if text != "" {
+			c.parent(names...)[names[len(names)-1]] = text
+			continue
+		}
+		for due := c.get(names...) != nil; due; due = len(names) > 1 && isEmpty(c.get(names...)) {
+			delete(c.parent(names...), names[len(names)-1])
+			names = names[:len(names)-1]
+		}
+	}
+	return c
+}
+
+// CALifetimes returns how long the Kubernetes CA and etcd's CA are valid.
+func (o Object) CALifetimes() (api, etcd time.Duration) {
+	lifetime := func(path string) time.Duration {
+		if d, err := time.ParseDuration(o.Text(path)); err == nil && d > 0 {
+			return d
+		}
+		return 10 * 365 * 24 * time.Hour // k0s's default
+	}
+	return lifetime("spec.api.ca.expiresAfter"), lifetime("spec.storage.etcd.ca.expiresAfter")
+}
+
+// ServerNames returns the names and IP addresses in the API server's certificate, except for those of the host's
+// interfaces (k0s v1.36.3, cmd/controller/certificates.go).
+func (o Object) ServerNames() []string {
+	external := o.ExternalAddress()
+	if host, _, err := net.SplitHostPort(external); err == nil {
+		external = host
+	}
+	names := slices.Concat(o.SANs(), o.VirtualAddresses(), []string{
+		"kubernetes", "kubernetes.default", "kubernetes.default.svc", "localhost", "127.0.0.1", "::1",
+		"kubernetes.default.svc." + cmp.Or(o.Text("spec.network.clusterDomain"), "cluster.local"),
+		o.Text("spec.api.address"), external,
+	})
+	for _, text := range []string{o.serviceCIDR(), o.Text("spec.network.dualStack.IPv6serviceCIDR")} {
+		if services, err := netip.ParsePrefix(text); err == nil {
+			names = append(names, services.Masked().Addr().Next().String())
+		}
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return name == "" })
+}
+
+func (o Object) serviceCIDR() string {
+	return cmp.Or(o.Text("spec.network.serviceCIDR"), "10.96.0.0/12") // k0s's default
 }

@@ -47,6 +47,8 @@ func (k Key) Wrote(value []byte) bool {
 	return len(parts) == 6 && parts[1] == "enc" && parts[2] == k.provider && parts[4] == k.name
 }
 
+var errInvalid = errors.New("it isn't a valid EncryptionConfiguration")
+
 // Parse parses a file. Its error doesn't quote the file, which contains secrets.
 func Parse(text []byte) (Config, error) {
 	var file struct {
@@ -59,7 +61,7 @@ func Parse(text []byte) (Config, error) {
 		}
 	}
 	if yaml.Unmarshal(text, &file) != nil {
-		return nil, errors.New("it isn't a valid EncryptionConfiguration")
+		return nil, errInvalid
 	}
 	var c Config
 	for _, entry := range file.Resources {

@@ -26,16 +26,11 @@ func (d *diagnosis) expiring(c Controller) Findings {
 	var findings Findings
 	if ca, found := firstToExpire(c.Certificates, true); found && ca.Expires.Sub(d.Now()) < RenewBefore {
 		f := finding(CAExpiring, Warning, c.Name, "a CA expires soon on "+theHosts)
+		f = f.fix(d.command("To replace it", "rotate", "start"))
 		if ca.Expires.Before(d.Now()) {
-			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts)
+			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts).fix(renewByHand(ca), d.command("", "restart"))
 		}
-		renew := byHand("k0s doesn't renew CAs. Sign pki/%s again with the same key, and copy it to all controllers.",
-			ca.File)
-		if ca.File == "ca.crt" { // every kubelet and every kubeconfig has a copy
-			renew = byHand("k0s doesn't renew CAs. Replace it on all hosts, as its documentation says: " +
-				"https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/")
-		}
-		findings.add(f.detail(d.expiryOf(ca)).fix(renew, d.command("", "restart")))
+		findings.add(f.detail(d.expiryOf(ca)))
 	}
 	if first, found := firstToExpire(c.Certificates, false); found && first.Expires.Sub(d.Now()) < RenewBefore {
 		f := finding(CertificateExpiring, Warning, c.Name, "k0s's certificates expire soon on "+theHosts)
@@ -45,6 +40,15 @@ func (d *diagnosis) expiring(c Controller) Findings {
 		findings.add(f.detail(d.expiryOf(first)).fix(d.command("To renew them", "restart")))
 	}
 	return findings
+}
+
+// renewByHand is the fix for a CA that has expired. A rotation needs a cluster that works.
+func renewByHand(ca k0s.Certificate) Action {
+	if ca.File == "ca.crt" { // every kubelet and every kubeconfig has a copy
+		return byHand("k0s doesn't renew CAs. Replace it on all hosts, as its documentation says: " +
+			"https://docs.k0sproject.io/stable/troubleshooting/certificate-authorities/")
+	}
+	return byHand("k0s doesn't renew CAs. Sign pki/%s again with the same key, and copy it to all controllers.", ca.File)
 }
 
 // missingKey finds a CA without its key. At its next start, k0s would replace that CA with a new one. That's

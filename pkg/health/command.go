@@ -42,7 +42,8 @@ func (d *diagnosis) checkCommands() {
 // checkLease reports an interrupted command that has left nothing else behind that's known to be its work.
 func (d *diagnosis) checkLease() {
 	objects := d.objects()
-	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished, Maintenance)) > 0 {
+	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished, Maintenance)) > 0 ||
+		objects.Interrupted == "rotate" && (d.Rotation() != nil || d.RotationFinishes()) {
 		return
 	}
 	if objects.Maintenance.Reboot.Unfinished(d.Taken) {
@@ -54,7 +55,7 @@ func (d *diagnosis) checkLease() {
 	switch objects.Interrupted {
 	case "init", "apply", "restart", "recover":
 		d.findings.add(f.fix(d.command("To finish it", objects.Interrupted)))
-	case "join", "eject", "backup", "reboot", "maintenance": // an object mustn't decide which host they get
+	case "join", "eject", "backup", "reboot", "maintenance", "rotate": // an object mustn't decide which host they get
 		forget := d.Selection.kubectl("-n", metav1.NamespaceSystem, "delete", "lease", kube.OperationLease)
 		d.findings.add(f.fix(byHand("To finish it, run the same command again.")).
 			otherwise(run("If nothing is left to do", forget...)))

@@ -26,8 +26,8 @@ func (d *diagnosis) checkControllers() {
 	}
 	causes := []cause{
 		d.unfinishedRestore, d.upgrading, d.inMaintenance, d.unreachable, d.otherCluster, d.failedDisk,
-		d.unfinishedRecovery, d.moved, d.notMember, d.missingKey, d.expired, d.unfinishedCommand, d.invalidConfig,
-		d.expiredOwnKubelet, d.missingFile, d.notRunning, d.failedEtcd, d.failedAPIServer, d.failedKubelet,
+		d.unfinishedRecovery, d.moved, d.notMember, d.unfinishedKeys, d.missingKey, d.expired, d.unfinishedCommand,
+		d.invalidConfig, d.expiredOwnKubelet, d.missingFile, d.notRunning, d.failedEtcd, d.failedAPIServer, d.failedKubelet,
 	}
 	for _, c := range d.Controllers {
 		for _, applies := range causes {

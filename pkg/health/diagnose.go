@@ -25,6 +25,7 @@ func Diagnose(s *Snapshot) Diagnosis {
 	var rows []Row
 	for _, part := range []func() []Row{
 		d.endpointRows, d.controllerRows, d.nodeRows, d.hostRows, d.syncerRows, d.settingsRows, d.backupRows, d.upgradeRows,
+		d.rotationRows,
 	} {
 		for _, row := range part() {
 			d.findings.add(row.Findings...)

@@ -461,6 +461,16 @@ func situations() []situation {
 		{"a controller's Node was deleted", NodeMissing, func(s healthy) {
 			s.Controllers[0].Node, s.Controllers[0].Kubelet = "cp1", kube.NodeCertificate{Node: "cp1", Expires: s.Now().Add(day)}
 		}},
+		{"a worker has missed a rotation", KubeletOutdated, onWorker(func(s healthy, w *Worker, n *kube.Node) {
+			s.Controllers[0].Keys = k0s.Keys{}.With(s.CA(), "former")
+			w.CA, n.Ready = "former", false
+		})},
+		{"a rotation has begun", Rotation, func(s healthy) { s.beginRotation(0, false) }},
+		{"a rotation has stopped k0s", Rotation, func(s healthy) {
+			s.failEtcd(0)
+			s.Controllers[0].Service = "inactive"
+			s.beginRotation(0, true)
+		}},
 		{"a worker's certificate has expired", KubeletExpired, onWorker(func(s healthy, w *Worker, n *kube.Node) {
 			w.Kubelet.Expires, w.Service, n.Ready = s.Now().Add(-40*day), "activating", false
 		})},
@@ -667,4 +677,9 @@ func TestAnInterruptedRestoreDoesntHideLostData(t *testing.T) {
 	if got := Diagnose(s.Snapshot).Findings.With(Interrupted); len(got) != 1 || firstCommand(got[0].Fix) != "" {
 		t.Errorf("no command can finish the restore yet, but got %v", got)
 	}
+}
+
+func (s healthy) beginRotation(i int, pending bool) {
+	r := &k0s.Rotation{Old: k0s.KeySet{CA: s.CA()}, New: k0s.KeySet{CA: "next"}, KeyUse: k0s.KeyUse{Signs: s.CA()}, Pending: pending}
+	s.Controllers[i].Keys = k0s.Keys{Rotation: r}.With(s.CA(), "next")
 }

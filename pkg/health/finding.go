@@ -48,6 +48,8 @@ const (
 	CAExpiring          ID = "ca-expiring"
 	CAKeyMissing        ID = "ca-key-missing"
 	KubeletExpired      ID = "kubelet-certificate-expired"
+	KubeletOutdated     ID = "kubelet-keys-outdated"
+	Rotation            ID = "rotation-unfinished"
 	KubeconfigExpired   ID = "kubeconfig-expired"
 	KubeconfigExpiring  ID = "kubeconfig-expiring"
 )

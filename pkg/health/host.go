@@ -53,6 +53,8 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case h.Service == "":
 		return finding(NotJoined, Warning, h.Name, "there's no worker on "+theHosts+" yet").
 			fix(d.command("To add it", "apply")), !d.isNew()
+	case d.Retired(w.CA) && !h.Leaving:
+		return d.retiredKubelet(h), true
 	case d.KubeletExpired(h) && !h.Leaving:
 		return d.expiredKubelet(h), true
 	case len(h.Checkup.Missing) > 0:

@@ -16,7 +16,7 @@ import (
 // that, because a cluster that was restored from a backup has the CA of its original. Only addresses tell the two
 // apart.
 type Identity struct {
-	// CAs has the fingerprints of the cluster's CAs, the present one first. It's empty if no cluster exists.
+	// CAs has the fingerprints of the cluster's CAs, present and former. It's empty if no cluster exists.
 	CAs []string
 
 	address     Address
@@ -64,12 +64,20 @@ func (s *Snapshot) Identity() Identity {
 	if ca := s.CA(); ca != "" {
 		id.CAs = []string{ca}
 	}
+	for _, c := range s.Controllers {
+		if slices.ContainsFunc(c.Keys.CAs, id.HasCA) {
+			id.CAs = union(id.CAs, c.Keys.CAs)
+		}
+	}
 	return id
 }
 
-// OfBackup returns the identity that the cluster in the file has if it's the one in a backup with this CA.
-func (id Identity) OfBackup(ca string) Identity {
-	id.CAs = []string{ca}
+// OfBackup returns the identity that the cluster in the file has if it's the one in a backup with these CAs.
+func (id Identity) OfBackup(cas ...string) Identity {
+	if !slices.ContainsFunc(cas, id.HasCA) {
+		id.CAs = nil
+	}
+	id.CAs = union(id.CAs, cas)
 	return id
 }
 

@@ -3,10 +3,12 @@ package health
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -46,16 +48,17 @@ func (s *Snapshot) knowsNodes() bool {
 // NodeRival returns who else may be using the Node in a worker's certificate, or "". Such a worker must not get a new
 // certificate. It may be from before its host was replaced.
 func (s *Snapshot) NodeRival(w Worker) string {
-	d, name := &diagnosis{Snapshot: s}, w.Kubelet.Node
+	d, name := &diagnosis{Snapshot: s}, cmp.Or(w.Kubelet.Node, w.Node)
+	isTarget := func(a netip.Addr) bool { return ipaddr.Same(w.Target, a.String()) }
 	for _, other := range s.Workers {
-		if other.ID != w.ID && (other.CA == "" || other.CA == w.CA) && (other.Kubelet.Node == name || other.Node == name) {
+		if other.ID != w.ID && (other.CA == "" || s.Identity().HasCA(other.CA)) && (other.Kubelet.Node == name || other.Node == name) {
 			return other.Target
 		}
 	}
 	switch {
 	case s.knowsNodes() && d.isControllerNode(name):
 		return "a controller"
-	case d.node(name).Ready:
+	case d.node(name).Ready && !(s.Retired(w.CA) && slices.ContainsFunc(d.node(name).Addresses, isTarget)): // as in a backup
 		return "a kubelet that's ready"
 	}
 	return ""

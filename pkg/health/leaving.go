@@ -2,6 +2,7 @@ package health
 
 import (
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -18,9 +19,15 @@ func (s *Snapshot) DropRemoved() {
 		return
 	}
 	// The conditions read the lists, so these are copies.
+	views := maps.Clone(s.Etcd.Views)
 	s.Controllers = slices.DeleteFunc(slices.Clone(s.Controllers), func(c Controller) bool {
-		return c.Leaving && !s.hasController(c)
+		dropped := c.Leaving && !s.hasController(c)
+		if dropped && !views[c.MemberID].HasQuorum() { // it may still run with the data from before a restore
+			delete(views, c.MemberID)
+		}
+		return dropped
 	})
+	s.Etcd.Views = views
 	s.Workers = slices.DeleteFunc(slices.Clone(s.Workers), func(w Worker) bool { return w.Leaving && !s.hasWorker(w) })
 }
 

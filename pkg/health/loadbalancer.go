@@ -112,6 +112,11 @@ func (d *diagnosis) balancerRow() Row {
 	servers := d.expectedServers()
 	row := LoadBalancers(d.Endpoint.Balancers, servers, d.Now(), d.Selection)
 	for _, b := range d.Endpoint.Balancers {
+		if b.Setup != nil && !b.Expires.IsZero() && d.Retired(b.Setup.Issuer) {
+			row.Findings = row.Findings.Without(BackendDown)
+			row.add(finding(CheckCertificate, Problem, b.Name, "the health checks have a CA that the cluster no longer uses on "+
+				theHosts).fix(d.command("To give them the present one", "apply")))
+		}
 		if b.SSH == nil && len(row.Findings.About(b.Name).Of(Problem)) == 0 {
 			row.add(d.checkNextStart(b, servers)...)
 		}

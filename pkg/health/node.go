@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
@@ -155,4 +156,18 @@ func TooOld(nodes []kube.Node, api k0s.Version, selection Selection) Findings {
 func (s *Snapshot) NodeOf(h Host) (kube.Node, bool) {
 	n := (&diagnosis{Snapshot: s}).node(h.Node)
 	return n, n.Name != ""
+}
+
+// UnlistedNodes returns the names of the Nodes that belong to no host in the cluster file.
+func (s *Snapshot) UnlistedNodes() []string {
+	hosts := s.Hosts()
+	var names []string
+	for _, n := range s.Objects.Nodes {
+		isOwner := func(h Host) bool { return h.Node == n.Name }
+		isController := func(m etcd.Member) bool { return n.ControlPlane && slices.ContainsFunc(n.Addresses, m.HasAddress) }
+		if !slices.ContainsFunc(hosts, isOwner) && !slices.ContainsFunc(s.Etcd.Members, isController) {
+			names = append(names, n.Name)
+		}
+	}
+	return names
 }

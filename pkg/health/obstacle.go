@@ -23,7 +23,7 @@ func Obstacles(s *Snapshot, command string) Findings {
 	switch command {
 	case "eject":
 		ids = []ID{RestoreUnfinished}
-	case "init", "apply", "restart", "reboot":
+	case "init", "apply", "restart", "reboot", "rotate":
 		ids = append(ids, HostDown, MemberRemoved)
 	}
 	// Without a quorum, everything that has caused that is in the way.

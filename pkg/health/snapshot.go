@@ -98,6 +98,8 @@ type Host struct {
 	Kubelet kube.NodeCertificate `json:",omitzero"`
 	// LostCertificate says that its kubelet has joined, but that the file with its certificate is missing or damaged.
 	LostCertificate bool `json:",omitempty"`
+	// OtherIssuer says that its kubelet's certificate isn't from the CA in its kubeconfig, so that Kubelet is zero.
+	OtherIssuer bool `json:",omitempty"`
 	// Renamed is the name that its kubelet uses at its next start, if its certificate has another one.
 	Renamed string `json:",omitempty"`
 	// Checkup is only observed for ha status.
@@ -153,6 +155,9 @@ type Controller struct {
 	EtcdData    bool       // it has an etcd database
 	Token       bool       // it still has a join token
 	Unused      bool       `json:",omitempty"` // k0s's folders are known to be empty; only observed for plans
+
+	Keys      k0s.Keys `json:",omitzero"`
+	KubeletCA string   `json:",omitempty"` // fingerprint of the CA that its kubelet trusts; empty without one
 
 	Configured       bool     `json:",omitempty"` // it has a valid k0s.yaml
 	ExternalAddress  string   `json:",omitempty"` // in its k0s.yaml
@@ -309,6 +314,9 @@ type Objects struct {
 	Upgrade       *Upgrade             `json:",omitempty"`
 	Maintenance   kube.Maintenance     `json:",omitzero"`
 	FailingPods   []kube.SystemPod     `json:",omitempty"` // only observed for ha status
+	// These two are only observed during a rotation of the keys, for ha status and ha rotate.
+	OutdatedPods []kube.OutdatedPod `json:",omitempty"`
+	TokenSecrets []kube.TokenSecret `json:",omitempty"`
 	// Interrupted is a command that has ended without releasing its Lease, such as "join".
 	Interrupted string                   `json:",omitempty"`
 	Held        *kube.OperationHeldError `json:",omitempty"` // by a command that's running

@@ -25,7 +25,9 @@ type Backup struct {
 	Snapshot etcd.Snapshot // of etcd's database
 	Config   []byte        // k0s.yaml of the controller that the backup comes from
 	CA       []byte        // certificate of the cluster's CA, in PEM
-	Files    []string      // names of all files, in the archive's order
+	Bundle   []byte        // both CAs of a rotation that was in progress, in PEM
+	Keys     Keys
+	Files    []string // names of all files, in the archive's order
 }
 
 // Names of files in a backup (k0s v1.36.3, pkg/backup).
@@ -33,6 +35,8 @@ const (
 	backupSnapshot = "etcd-snapshot.db"
 	backupConfig   = "k0s.yaml"
 	backupCA       = "pki/ca.crt"
+	backupBundle   = "pki/" + rotationDir + "/ca.crt"
+	backupKeys     = "pki/" + keysName
 )
 
 // backupNeeds lists the files without which a restored control plane wouldn't be the same cluster. k0s creates
@@ -131,7 +135,7 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 		b.Taken = header.ModTime
 		b.Snapshot, err = etcd.ReadSnapshot(content)
 		return err
-	case backupConfig, backupCA, backupDescription:
+	case backupConfig, backupCA, backupBundle, backupKeys, backupDescription:
 		if header.Size > maxDescription || name != backupDescription && header.Size > maxBackupText {
 			return fmt.Errorf("it's too large (%d bytes)", header.Size)
 		}
@@ -139,6 +143,10 @@ func (b *Backup) add(name string, header *tar.Header, content io.Reader) (err er
 		switch name {
 		case backupCA:
 			b.CA = text
+		case backupBundle:
+			b.Bundle = text
+		case backupKeys:
+			b.Keys = parseKeys(text)
 		case backupConfig:
 			b.Config = text
 		default:

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -118,16 +119,16 @@ head -n 1 "$file"
 stamp=$(stamp) || exit 0
 [ "$(sed -n 2p "$file")" != "$stamp" ] || echo unchanged`
 
-// Checkpoint returns the host's checkpoint, or nil if it has no valid one for the cluster with this CA fingerprint. If an
+// Checkpoint returns the host's checkpoint, or nil if it has no valid one for the cluster with these CAs. If an
 // interrupted command is still stopping or isolating etcd, Checkpoint waits for it.
-func (n *Instance) Checkpoint(ctx context.Context, cluster string) (*Checkpoint, error) {
+func (n *Instance) Checkpoint(ctx context.Context, cas ...string) (*Checkpoint, error) {
 	out, err := n.withData(ctx, shell.Script(printCheckpoint), nil)
 	if err != nil {
 		return nil, fmt.Errorf("looking for an interrupted recovery: %w", err)
 	}
 	text, state, _ := strings.Cut(out, "\n")
 	checkpoint := new(Checkpoint)
-	if valid := json.Unmarshal([]byte(text), checkpoint) == nil; !valid || checkpoint.Cluster != cluster {
+	if valid := json.Unmarshal([]byte(text), checkpoint) == nil; !valid || !slices.Contains(cas, checkpoint.Cluster) {
 		return nil, nil
 	}
 	checkpoint.Unchanged = strings.TrimSpace(state) == "unchanged"

@@ -22,7 +22,7 @@ references() { grep -oE "[[:alnum:]_]\"?: *[\"']?/[[:alnum:]_./-]+[\"']?[ ,}]*$"
 # describe_files prints a line for each file in its input, and for the files that those refer to.
 describe_files() {
 	while IFS= read -r file; do
-		case $file in /dev/* | /proc/* | /sys/* | /run/k0s/*) continue ;; esac
+		case $file in /dev/* | /proc/* | /sys/* | /run/k0s/* | */pki/rotation/*) continue ;; esac
 		case $seen in *"|$file|"*) continue ;; esac
 		seen="$seen|$file|"
 		(

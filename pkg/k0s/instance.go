@@ -115,23 +115,13 @@ func (n *Instance) ExternalKubeconfig(ctx context.Context) ([]byte, error) {
 // It deletes both files, which k0s leaves in its pki folder. k0s before v1.33 can't set the lifetime.
 const clientCertificateScript = `trap 'rm -f -- "$file.crt" "$file.key"' EXIT
 trap 'exit 1' HUP INT TERM
-{ "$@" --certificate-expires-after "$lifetime" || "$@"; } >/dev/null && cat -- "$file.crt" "$file.key"`
+{ "$@" --certificate-expires-after 87600h || "$@"; } >/dev/null && cat -- "$file.crt" "$file.key"`
 
 // ClientCertificate creates a client certificate for a user without groups, and returns it with its key. It's valid for
 // ten years, or for one year with k0s before v1.33.
 func (n *Instance) ClientCertificate(ctx context.Context, user string) ([]byte, error) {
-	return n.clientCertificate(ctx, "87600h", user)
-}
-
-// NodeCertificate is like ClientCertificate, for the kubelet of a Node. It's valid for a year, like the certificates that
-// kubelets request themselves. It works without an API.
-func (n *Instance) NodeCertificate(ctx context.Context, node string) ([]byte, error) {
-	return n.clientCertificate(ctx, "8760h", "system:node:"+node, "--groups=system:nodes")
-}
-
-func (n *Instance) clientCertificate(ctx context.Context, lifetime, user string, flags ...string) ([]byte, error) {
-	create := n.inDataDir(append([]string{n.binary(), "kubeconfig", "create", user}, flags...))
-	script := shell.Script(clientCertificateScript, create...).With("file", n.PKI(user)).With("lifetime", lifetime)
+	create := n.inDataDir([]string{n.binary(), "kubeconfig", "create", user})
+	script := shell.Script(clientCertificateScript, create...).With("file", n.PKI(user))
 	out, err := n.Conn.Output(ctx, script, nil)
 	if err != nil {
 		return nil, fmt.Errorf("creating a client certificate for %s: %w", user, err)

@@ -2,12 +2,16 @@ package k0s
 
 import (
 	"context"
+	"crypto/x509"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path"
 	"regexp"
+	"time"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
@@ -20,7 +24,7 @@ func (n *Instance) kubeletConfig() string { return path.Join(n.dataDir(), "kubel
 // KubeletFiles returns the kubelet's kubeconfig and its client certificate. Without them, k0s requests new ones.
 func (f Folders) KubeletFiles() []string {
 	n := Instance{DataDir: f.Data, KubeletRootDir: f.Kubelet}
-	return []string{n.kubeletConfig(), path.Join(n.kubeletRoot(), "pki", "kubelet-client-current.pem")}
+	return []string{n.kubeletConfig(), n.kubeletFile("client")}
 }
 
 // KubeletKubeconfig returns the kubeconfig of the host's kubelet, or nil if the kubelet hasn't joined yet.
@@ -55,17 +59,68 @@ func (n *Instance) KubeletCredentials(ctx context.Context, kubeconfig []byte) ([
 	return n.Conn.ReadFile(ctx, file)
 }
 
-// SetKubeletCredentials replaces the kubelet's client certificate and key. The kubelet reads them when it starts.
-func (n *Instance) SetKubeletCredentials(ctx context.Context, credentials []byte) error {
+// authorityPattern matches the line with the CA in a kubeconfig from k0s. Its group is the indentation.
+var authorityPattern = regexp.MustCompile(`(?m)^([ \t]*)certificate-authority(?:-data)?:.*$`)
+
+// SetKubeletAuthority changes the CA that the kubelet trusts, both as a client and as a server. It takes effect when k0s
+// restarts. If the kubelet hasn't joined, it does nothing.
+func (n *Instance) SetKubeletAuthority(ctx context.Context, ca []byte) error {
 	kubeconfig, err := n.KubeletKubeconfig(ctx)
-	if err != nil {
+	if err != nil || kubeconfig == nil {
 		return err
 	}
-	file, err := credentialsFile(kubeconfig)
-	if err != nil {
-		return err
+	line := "${1}certificate-authority-data: " + base64.StdEncoding.EncodeToString(ca)
+	return n.Conn.WriteFile(ctx, n.kubeletConfig(), authorityPattern.ReplaceAll(kubeconfig, []byte(line)), 0)
+}
+
+// printCertificates leaves out the key in the file $path. It prints nothing if there's no such file.
+const printCertificates = shell.FileFunctions + `open_file "$path" || exit 0
+sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' <&3`
+
+// replaceCertificate keeps the key in the file $path, and the link to it, which the kubelet needs.
+const replaceCertificate = shell.FileFunctions + `set -e
+open_file "$path"
+begin_file
+umask 077
+[ "$(sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' "$opened")" = "$previous" ] ||
+	fail "the kubelet has just replaced its key: try again"
+{ printf %s "$certificate"; sed -n '/^-----BEGIN .*PRIVATE KEY-/,/^-----END /p' "$opened"; } >"$part"
+end_file`
+
+// KubeletCertificate returns the kubelet's client certificate, without its key.
+func (n *Instance) KubeletCertificate(ctx context.Context) ([]byte, error) {
+	out, err := n.Conn.Output(ctx, shell.Script(printCertificates).With("path", n.kubeletFile("client")), nil)
+	return []byte(out), err
+}
+
+func (n *Instance) kubeletFile(role string) string {
+	return path.Join(n.kubeletRoot(), "pki", "kubelet-"+role+"-current.pem")
+}
+
+// CertifyKubelet gives the kubelet's keys new certificates for a Node: see pki.Authority.Kubelet. The kubelet reads them
+// when it starts. The time is on the host's clock.
+func (n *Instance) CertifyKubelet(ctx context.Context, ca pki.Authority, node string, now time.Time) error {
+	for role, usage := range map[string]x509.ExtKeyUsage{
+		"client": x509.ExtKeyUsageClientAuth, "server": x509.ExtKeyUsageServerAuth,
+	} {
+		file := n.kubeletFile(role)
+		previous, err := n.Conn.Output(ctx, shell.Script(printCertificates).With("path", file), nil)
+		if err == nil && previous == "" && role == "server" { // the kubelet requests one
+			continue
+		}
+		var certificate []byte
+		if err == nil {
+			certificate, err = ca.Kubelet([]byte(previous), node, usage, now)
+		}
+		if err == nil {
+			script := shell.Script(replaceCertificate).With("path", file).With("previous", previous)
+			_, err = n.Conn.Output(ctx, script.With("certificate", string(certificate)), nil)
+		}
+		if err != nil {
+			return fmt.Errorf("renewing %s: %w", file, err)
+		}
 	}
-	return n.Conn.WriteFile(ctx, file, credentials, 0o600)
+	return nil
 }
 
 // RestartKubelet terminates the kubelet, if it's running. k0s starts it again within seconds, and pods keep running.

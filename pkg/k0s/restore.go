@@ -49,10 +49,17 @@ func (n *Instance) CheckRestore(ctx context.Context, b Backup) error {
 //
 // The k0s.yaml in the backup is replaced by config, because k0s gives the restored etcd member the peer address from
 // there. etcd's revision advances, so that clients read everything again. Its cluster ID is new, so that it
-// rejects previous members.
-func (n *Instance) StageRestore(ctx context.Context, binary string, backup io.Reader, config []byte, now time.Time) error {
-	changed := repack(backup, func(name string) bool { return name != backupConfig && name != backupDescription },
-		func(to *tar.Writer) error { return addFile(to, &tar.Header{Name: backupConfig, Mode: 0o600}, config) })
+// rejects previous members. The record of the keys is replaced, too.
+func (n *Instance) StageRestore(ctx context.Context, binary string, backup io.Reader, config []byte, keys Keys,
+	now time.Time) error {
+	keeps := func(name string) bool { return name != backupConfig && name != backupDescription && name != backupKeys }
+	changed := repack(backup, keeps, func(to *tar.Writer) error {
+		err := addFile(to, &tar.Header{Name: backupConfig, Mode: 0o600}, config)
+		if err != nil || len(keys.CAs) == 0 {
+			return err
+		}
+		return addFile(to, &tar.Header{Name: backupKeys, Mode: 0o644}, keys.text())
+	})
 	defer changed.Close()
 	_, err := n.withData(ctx, shell.Script(stageRestore).With("k0s", binary).With("staged", n.stagedDir()), changed)
 	if err == nil {

@@ -106,9 +106,9 @@ func parseState(out, etcdDir string) State {
 	return s
 }
 
-// Creates reports whether k0s writes a file itself when it starts.
+// Creates reports whether k0s writes a file itself when it starts, or a rotation does.
 func (n *Instance) Creates(file string) bool {
-	if file == path.Join(n.dataDir(), "konnectivity.conf") || strings.HasPrefix(file, "/run/k0s/") {
+	if file == path.Join(n.dataDir(), "konnectivity.conf") || strings.HasPrefix(file, "/run/k0s/") || IsRotationFile(file) {
 		return true
 	}
 	name, inPKI := strings.CutPrefix(file, n.PKI()+"/")

@@ -111,3 +111,38 @@ func WriteKubeconfig(path string, content *clientcmdapi.Config) error {
 		return err
 	})
 }
+
+// RekeyedKubeconfigs returns the new content of the files that have a cluster with another CA than a controller's
+// kubeconfig. They get its CA, and their copies of k0s's admin certificate get its credentials. isOurs selects the
+// clusters, by the fingerprint of their CA and the URL of their server. It writes nothing.
+func RekeyedKubeconfigs(files []string, kubeconfig []byte,
+	isOurs func(ca, server string) bool) (map[string]*clientcmdapi.Config, error) {
+	from, err := parseAccess(kubeconfig)
+	if err != nil {
+		return nil, err
+	}
+	present, err := Fingerprint(from.ca)
+	if err != nil {
+		return nil, err
+	}
+	changed := map[string]*clientcmdapi.Config{}
+	for file, config := range readKubeconfigs(files) {
+		for name, cluster := range config.Clusters {
+			previous := cluster.CertificateAuthorityData
+			if ca, err := Fingerprint(previous); err != nil || ca == present || !isOurs(ca, cluster.Server) {
+				continue
+			}
+			cluster.CertificateAuthorityData, changed[file] = from.ca, config
+			for _, context := range config.Contexts {
+				user := config.AuthInfos[context.AuthInfo]
+				if context.Cluster != name || user == nil {
+					continue
+				}
+				if _, isAdmin := AdminExpiry(user.ClientCertificateData, user.ClientKeyData, previous); isAdmin {
+					user.ClientCertificateData, user.ClientKeyData = from.certificate, from.key
+				}
+			}
+		}
+	}
+	return changed, nil
+}

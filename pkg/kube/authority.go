@@ -28,7 +28,7 @@ func (c *Cluster) CA(ctx context.Context) (string, error) {
 	return Fingerprint(ca)
 }
 
-// issuer returns the verified issuer of the server's certificate in PEM, or nil if the server isn't an API server.
+// issuer returns the CA that the server's certificate was verified with, in PEM, or nil if the server isn't an API server.
 func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 	if c.web == nil {
 		return nil, nil
@@ -49,7 +49,7 @@ func (c *Cluster) issuer(ctx context.Context) ([]byte, error) {
 	if response.TLS != nil {
 		for _, chain := range response.TLS.VerifiedChains {
 			if len(chain) > 1 && chain[0].VerifyHostname("kubernetes.default.svc") == nil {
-				return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[1].Raw}), nil
+				return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: chain[len(chain)-1].Raw}), nil
 			}
 		}
 	}

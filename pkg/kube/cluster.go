@@ -162,13 +162,12 @@ func ServerVersion(ctx context.Context, api rest.Interface) (string, error) {
 // RootCA returns the certificate of the cluster's CA in PEM. Kubernetes publishes it in every namespace. The kubeconfig
 // can contain a different one, if it connects through a proxy with its own certificate.
 func (c *Cluster) RootCA(ctx context.Context) ([]byte, error) {
-	const name = "kube-root-ca.crt"
-	object, err := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, name, metav1.GetOptions{})
+	object, err := c.Client.CoreV1().ConfigMaps(metav1.NamespaceSystem).Get(ctx, rootCA, metav1.GetOptions{})
 	if err == nil && object.Data["ca.crt"] == "" {
 		err = errors.New("it has no ca.crt")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the cluster's CA from ConfigMap %s/%s: %w", metav1.NamespaceSystem, name, err)
+		return nil, fmt.Errorf("reading the cluster's CA from ConfigMap %s/%s: %w", metav1.NamespaceSystem, rootCA, err)
 	}
 	return []byte(object.Data["ca.crt"]), nil
 }

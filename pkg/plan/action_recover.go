@@ -235,6 +235,7 @@ func (a StageVersion) Describe() Description {
 // UnpackBackup unpacks the backup beside a controller's data.
 type UnpackBackup struct {
 	On
+	Keys k0s.Keys // replaces the record in the backup
 	noEffect
 	Began time.Time // determines etcd's new revision
 }
@@ -267,6 +268,7 @@ func (a ChangeVersion) Describe() Description {
 // RestoreData makes the unpacked backup the data of a controller that has none.
 type RestoreData struct {
 	On
+	Keys       k0s.Keys // as in UnpackBackup
 	Checkpoint k0s.Checkpoint
 }
 
@@ -279,6 +281,7 @@ func (a RestoreData) Describe() Description {
 func (a RestoreData) effect(p prediction) {
 	p.eachController(a.Hosts, func(c *controller) {
 		c.CA, c.Unfinished.Checkpoint, c.PeerAddress, c.Unused = a.Checkpoint.Cluster, &a.Checkpoint, c.Address, false
+		c.Keys = a.Keys
 		p.useAddress(c)
 		p.makeOnlyMember(c)
 		p.stop(c)

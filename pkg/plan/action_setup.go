@@ -169,7 +169,7 @@ func (a JoinControllers) Describe() Description {
 }
 
 func (a JoinControllers) effect(p prediction) {
-	ca, seed := p.CA(), chooseSeed(p.Snapshot, reachable(p.Snapshot))
+	seed := chooseSeed(p.Snapshot, reachable(p.Snapshot))
 	cluster := p.Etcd.Views[seed.MemberID].Status.Cluster
 	p.eachController(a.Hosts, func(c *controller) {
 		members := slices.Clone(p.Etcd.Members)
@@ -182,9 +182,11 @@ func (a JoinControllers) effect(p prediction) {
 			c.Disabled, c.Version, c.RunningVersion = false, seed.Version, seed.RunningVersion
 			c.Drift = seed.Drift
 			c.Drift.Changes, c.Drift.NodeChanges, c.Drift.Evicts, c.Drift.Bundles = seed.Drift.Inherited, nil, false, false
+			c.CA, c.Keys = seed.CA, seed.Keys
 			p.useAddress(c)
 		}
-		c.CA, c.EtcdData, c.Token, c.Unused = ca, true, false, false
+		c.CA = cmp.Or(c.CA, seed.CA)
+		c.EtcdData, c.Token, c.Unused = true, false, false
 		p.start(c)
 		p.setMembers(members)
 	})
@@ -223,7 +225,7 @@ func (a JoinWorkers) effect(p prediction) {
 // startWorker starts k0s on a worker, which also finishes a join.
 func (p prediction) startWorker(w *worker) {
 	if w.Service = "active"; !w.Joined() {
-		w.Server, w.CA = cmp.Or(p.Endpoint.URL, "the seed's"), p.CA()
+		w.Server, w.CA = cmp.Or(p.Endpoint.URL, "the seed's"), p.PresentCA()
 	}
 }
 
@@ -297,6 +299,7 @@ const (
 	BackupSchedule
 	Kubeconfig
 	KubeconfigRenewal
+	KubeconfigKeys // kubeconfigs with another of the cluster's CAs get the present one
 	ConfigMap
 	Syncer
 	SyncerLabels
@@ -320,6 +323,7 @@ func (part Configure) Describe() Description {
 		BackupSchedule:         {"schedule-backups", "Set up scheduled backups"},
 		Kubeconfig:             {"write-kubeconfig", "Write the kubeconfig"},
 		KubeconfigRenewal:      {"renew-kubeconfig", "Renew your kubeconfig"},
+		KubeconfigKeys:         {"rekey-kubeconfig", "Update the keys in your kubeconfig"},
 		ConfigMap:              {"update-configmap", "Update the kubectl-ha ConfigMap"},
 		Syncer:                 {"install-syncer", "Install the syncer"},
 		SyncerLabels:           {"label-nodes", "Label the Nodes for the syncer"},

@@ -141,7 +141,7 @@ func (g Apply) releaseAddresses(s *health.Snapshot) (Stage, bool) {
 	}
 	stage.refuse(workersAt(s, released)...)
 	stage.add(AwaitPods{From: released, Required: true}, MoveKubeconfigs{From: released})
-	stage.add(ReleasePrevious{Addresses: released, Unlisted: unlistedNodes(s)})
+	stage.add(ReleasePrevious{Addresses: released, Unlisted: s.UnlistedNodes()})
 	return stage, true
 }
 

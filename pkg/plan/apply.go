@@ -118,22 +118,9 @@ func missingControllers(s *health.Snapshot) []error {
 
 // warnOfUnlistedNodes names the Nodes that belong to no host in the cluster file.
 func (stage *Stage) warnOfUnlistedNodes(s *health.Snapshot) {
-	if names := unlistedNodes(s); len(names) > 0 {
+	if names := s.UnlistedNodes(); len(names) > 0 {
 		stage.warn("leaving alone the Nodes that aren't in the cluster file: " + health.List(names))
 	}
-}
-
-func unlistedNodes(s *health.Snapshot) []string {
-	hosts := s.Hosts()
-	var names []string
-	for _, n := range s.Objects.Nodes {
-		isOwner := func(h health.Host) bool { return h.Node == n.Name }
-		isController := func(m etcd.Member) bool { return n.ControlPlane && slices.ContainsFunc(n.Addresses, m.HasAddress) }
-		if !slices.ContainsFunc(hosts, isOwner) && !slices.ContainsFunc(s.Etcd.Members, isController) {
-			names = append(names, n.Name)
-		}
-	}
-	return names
 }
 
 // removeBrokenController removes a controller before others join, because it counts toward the quorum. It also

@@ -87,6 +87,8 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		joining   = filter(except(controllers, seed), func(c controller) bool { return !isReady(c, stage.Scope.Members) })
 		peers     = withNewPeers(s, seed, controllers, members)
 		previous  = previousAddresses(s, members)
+		retired   = withRetiredKeys(s, workers)
+		restarted = on(nil, filter(retired, func(w worker) bool { return w.Starts() && !w.Bypasses })...)
 	)
 	stage.checkRestarts(s, active, peers)
 	// HAProxy hosts have their own checks, which are enough if the cluster had no address before.
@@ -127,10 +129,16 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		UpdatePeers{on(peers)},
 		AllServers,
 		KonnectivityKeepalive,
+		renewKubelets(s, on(nil, retired...)),
+		RestartKubelets{On: restarted},
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},
 		ClearTokens{on(controllers, workers...)},
 		BackupSchedule,
 		RepointWorkers{on(nil, filter(workers, func(w worker) bool { return w.Bypasses })...)},
+		AwaitNodes{On: restarted},
+	)
+	stage.addIf(s.HasRotated(), KubeconfigKeys)
+	stage.add(
 		Kubeconfig,
 		KubeconfigRenewal,
 		ConfigMap,

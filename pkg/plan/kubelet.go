@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -29,7 +30,7 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 	var renewed, restarted []worker
 	for _, w := range filter(s.Workers, func(w worker) bool { return !s.WorkerOutOfService(w) }) {
 		renews := needsCertificate(s, w) && s.NodeRival(w) == ""
-		if g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
+		if s.Retired(w.CA) || g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
 			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
 			continue
 		}
@@ -50,9 +51,17 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 	return stage, len(stage.Actions) > 0
 }
 
-// needsCertificate reports whether a worker's kubelet has an expired certificate from this cluster's CA.
+// withRetiredKeys returns the workers that have missed a rotation or a restore, and that can get the present keys. The setup
+// does that, because they may need a load balancer that has missed it, too.
+func withRetiredKeys(s *health.Snapshot, workers []worker) []worker {
+	return filter(workers, func(w worker) bool {
+		return s.Retired(w.CA) && needsCertificate(s, w) && nodeIn(w.Host) != "" && s.NodeRival(w) == ""
+	})
+}
+
+// needsCertificate reports whether a worker's kubelet has a certificate from this cluster that no longer works.
 func needsCertificate(s *health.Snapshot, w worker) bool {
-	return s.KubeletExpired(w.Host) && s.Identity().HasCA(w.CA) && !w.Leaving
+	return (s.KubeletExpired(w.Host) || s.Retired(w.CA)) && s.Identity().HasCA(w.CA) && !w.Leaving
 }
 
 // checkRival returns an error if a worker can't get the certificate that it needs.
@@ -75,8 +84,11 @@ func (g Apply) hasRepairedKubelet(h health.Host) bool {
 	})
 }
 
-// RenewKubelets replaces the expired client certificates of kubelets. Each gets one for the Node in its previous one. The
-// seed issues them.
+// nodeIn returns the Node that a host may get a certificate for: the one in its previous certificate, or else the one that
+// the cluster file leads to.
+func nodeIn(h health.Host) string { return cmp.Or(h.Kubelet.Node, h.Node) }
+
+// RenewKubelets gives kubelets the seed's CA, and certificates from it. They replace their keys themselves.
 type RenewKubelets struct {
 	On
 	Nodes map[string]string // by Host.ID
@@ -85,8 +97,8 @@ type RenewKubelets struct {
 func renewKubelets(s *health.Snapshot, hosts On) RenewKubelets {
 	a := RenewKubelets{On: hosts, Nodes: map[string]string{}}
 	for _, h := range s.Hosts() {
-		if HostOf(h).In(hosts.Hosts) && h.Kubelet.Node != "" { // a load balancer can have a worker's ID
-			a.Nodes[h.ID] = h.Kubelet.Node
+		if HostOf(h).In(hosts.Hosts) && nodeIn(h) != "" { // a load balancer can have a worker's ID
+			a.Nodes[h.ID] = nodeIn(h)
 		}
 	}
 	return a
@@ -99,7 +111,10 @@ func (a RenewKubelets) Describe() Description {
 }
 
 func (a RenewKubelets) effect(p prediction) {
-	p.eachHost(a.Hosts, func(h *health.Host) { h.Kubelet.Expires = p.Now().Add(certificateLifetime) })
+	ca := p.PresentCA()
+	p.eachHost(a.Hosts, func(h *health.Host) { h.Kubelet.Expires, h.OtherIssuer = p.Now().Add(certificateLifetime), false })
+	p.eachController(a.Hosts, func(c *controller) { c.KubeletCA = ca })
+	p.eachWorker(a.Hosts, func(w *worker) { w.CA = ca })
 }
 
 // RestartKubelets restarts kubelets, which makes them read their certificates and register their Nodes. Pods keep running,

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/etcd"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
@@ -210,6 +211,9 @@ func summarize(s *health.Snapshot) map[string]string {
 		slices.Sort(voters)
 		texts["etcd"] += fmt.Sprint(" voters=", voters)
 	}
+	if len(unreachable(s)) == 0 {
+		texts["keys"] = summarizeKeys(s)
+	}
 	for _, c := range reachable(s) {
 		texts[c.ID] = fmt.Sprintf("CA=%t data=%t installed=%t started=%t serving=%t unfinished=%s",
 			hasCA(c), c.EtcdData, c.Installed(), c.Starts(), c.Serving(), c.Unfinished.Phase())
@@ -218,6 +222,19 @@ func summarize(s *health.Snapshot) map[string]string {
 		texts[w.ID] = fmt.Sprintf("joined=%t started=%t bypasses=%t", w.Joined(), w.Starts(), w.Bypasses)
 	}
 	return texts
+}
+
+// summarizeKeys lists how far the members have come in a rotation. It doesn't name them, because one that joins can take
+// after any other. A prediction doesn't know the fingerprint of a new CA either.
+func summarizeKeys(s *health.Snapshot) string {
+	var uses []string
+	for _, c := range reachable(s) {
+		if r := c.Keys.Rotation; r != nil && c.Serving() {
+			uses = append(uses, fmt.Sprintf("new=%t trust=%s", c.CA == r.New.CA, r.Trust))
+		}
+	}
+	slices.Sort(uses)
+	return strings.Join(slices.Compact(uses), ", ")
 }
 
 // markNode sets a Node's value of kube.DrainAnnotation.

@@ -121,7 +121,10 @@ func moveControllers(s *health.Snapshot, stage *Stage) {
 	stage.addIf(s.Endpoint.Unicast, UpdatePeers{on(filter(reachable(s), func(c controller) bool {
 		return !HostOf(c.Host).In(stage.Scope.Ignored)
 	}))})
-	stage.add(RemovePreviousAddresses{Moves: moves}, AddNewAddresses{}, ConfigMap, VerifyMove{}, FinishMove{on(moved)})
+	stage.add(RemovePreviousAddresses{Moves: moves}, AddNewAddresses{}, ConfigMap)
+	// If the control plane's address changes, too, that only works after a later stage.
+	stage.addIf(!slices.ContainsFunc(reachable(s), func(c controller) bool { return c.Bypasses }), VerifyMove{})
+	stage.add(FinishMove{on(moved)})
 }
 
 // findMoves compares each host with the etcd member that it has the data of. It goes by the member's ID, because a host

@@ -22,10 +22,26 @@ type Restore struct {
 // Backup is what the planner knows about a backup.
 type Backup struct {
 	CA       string // fingerprint of its cluster's CA
+	Keys     k0s.Keys
 	Snapshot []byte // checksum of its etcd snapshot
 	Origin   string // lines that say whose backup it is
 	// NewAddress is set if the cluster file gives the control plane another address than the backup's cluster had.
 	NewAddress bool
+}
+
+// Identity returns the identity of the restored cluster.
+func (b Backup) Identity(s *health.Snapshot) health.Identity {
+	return s.Identity().OfBackup(append([]string{b.CA}, b.Keys.CAs...)...)
+}
+
+// keys returns the record for the restored cluster. It keeps the CAs that the cluster has had since, because its other hosts
+// still have one of them.
+func (b Backup) keys(s *health.Snapshot) k0s.Keys {
+	cas := b.Identity(s).CAs
+	if len(cas) == 1 {
+		return k0s.Keys{}
+	}
+	return k0s.Keys{Rotation: b.Keys.Rotation}.With(cas...)
 }
 
 // next has three stages: one controller gets the data, then it serves the data, and then the rest is the same as for
@@ -34,7 +50,7 @@ func (g Restore) next(s *health.Snapshot) Stage {
 	if problems := append(checkAllRespond(s), balancerProblems(s)...); len(problems) > 0 {
 		return refuse(problems...)
 	}
-	if foreign := foreignHosts(s, s.Identity().OfBackup(g.Backup.CA)); len(foreign) > 0 {
+	if foreign := foreignHosts(s, g.Backup.Identity(s)); len(foreign) > 0 {
 		// Usually, it's the wrong backup. The advice of other checks would be for the wrong cluster.
 		return refuse(fmt.Errorf("these hosts don't belong to the backup's cluster: %s\n%sUse another backup, or other "+
 			"hosts in the cluster file", health.List(foreign), g.Backup.Origin))
@@ -68,6 +84,9 @@ func checkAllRespond(s *health.Snapshot) []error {
 func (g Restore) replaceData(s *health.Snapshot) Stage {
 	controllers := reachable(s)
 	seed, replaced := chooseSeed(s, controllers), filter(controllers, hasData)
+	if staying := filter(controllers, func(c controller) bool { return !c.Leaving }); !seed.HasJoined() && len(staying) > 0 {
+		seed = chooseSeed(s, staying) // no command would finish the join of a host with `reset: true`
+	}
 	stage := restoreStage(seed)
 	checkpoint := k0s.Checkpoint{Cluster: g.Backup.CA, Began: g.Began, Restoring: true}
 	checkpoint.OutOfService = stage.findOutOfService(s)
@@ -84,6 +103,11 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 		}
 		stage.refuse(g.checkUnlistedMembers(s)...)
 		stage.Checks = append(stage.Checks, HostsCanRejoin, WorkersUseOurServers)
+	}
+	if len(replaced) > 0 && !s.SignsWith(g.Backup.CA) {
+		stage.warn("the backup has other keys than the cluster has now, and the restore brings them back. Anyone who has " +
+			"those keys gets access again, and kubeconfigs from the present ones stop working. To replace them afterwards, run `" +
+			s.Selection.Suggest("kubectl ha rotate start") + "`")
 	}
 	stage.Checks = append(stage.Checks, SeedHasRoom)
 
@@ -102,12 +126,12 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 		RunHooks{On: fresh, When: "before"},
 		InstallK0s{On: fresh},
 		StageVersion{On: on(filter(controllers, hasCA), restartedWorkers(s, checkpoint.OutOfService)...)},
-		UnpackBackup{On: one(seed), Began: g.Began},
+		UnpackBackup{On: one(seed), Began: g.Began, Keys: g.Backup.keys(s)},
 		backUpPresent(s),
 		stop,
 		MoveDataAside{On: on(controllers), WithData: on(replaced).Hosts},
 		ChangeVersion{On: on(filter(controllers, hasCA))},
-		RestoreData{On: one(seed), Checkpoint: checkpoint},
+		RestoreData{On: one(seed), Checkpoint: checkpoint, Keys: g.Backup.keys(s)},
 	)
 	return stage
 }
@@ -125,7 +149,9 @@ func (g Restore) serveData(s *health.Snapshot, seed controller) Stage {
 	checkpoint := *seed.Unfinished.Checkpoint
 	checkpoint.Restoring, checkpoint.Restored, checkpoint.Unchanged = false, g.Began, false
 
-	stage.add(RestoreFiles{On: on(controllers)})
+	stage.add(RestoreFiles{On: on(controllers)}, renewKubelets(s, on(filter(controllers, func(c controller) bool {
+		return c.KubeletCA != "" && (c.KubeletCA != seed.CA || c.OtherIssuer)
+	}))))
 	stage.addIf(!seed.Starts(), InstallService{one(seed)})
 	stage.addIf(!seed.Running, StartControllers{one(seed)})
 	stage.add(AwaitAPI{}, VerifyRestore{Began: checkpoint.Began}, EndOperations{})
@@ -183,7 +209,7 @@ const resumeWithin = time.Hour
 
 // restoredOn returns the controller on which an unfinished restore of this backup has put the data.
 func (g Restore) restoredOn(s *health.Snapshot) (seed controller, found bool) {
-	withData, restored := filter(reachable(s), hasData), s.Identity().OfBackup(g.Backup.CA)
+	withData, restored := filter(reachable(s), hasData), g.Backup.Identity(s)
 	i := slices.IndexFunc(withData, func(c controller) bool {
 		checkpoint := c.Unfinished.Checkpoint
 		return checkpoint != nil && restored.HasCA(c.CA) && bytes.Equal(checkpoint.Backup, g.Backup.Snapshot) &&

@@ -141,7 +141,7 @@ func (p Plan) ClientEffect(s *health.Snapshot) string {
 			_, isRemoval := a.(RemovalAction)
 			stops := d.Risk() == Restarts || !isRemoval && d.Risk() > Restarts
 			switch a.(type) {
-			case UpdateNodes, DeleteNodes, RestartKubelets, DropMember: // they stop no API server that has clients
+			case UpdateNodes, DeleteNodes, RestartKubelets, SwitchKubelets, DropMember: // they stop no API server that has clients
 				stops = false
 			}
 			switch {

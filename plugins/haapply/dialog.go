@@ -131,7 +131,7 @@ func (d *dialog) summary(ctx context.Context, out io.Writer, p plan.Plan, result
 	d.printPrevious(out, p)
 	if _, created := plan.Find[plan.CreateCluster](p); created {
 		fmt.Fprint(out, d.KubeconfigHint(e.Kubeconfig))
-	} else if len(d.Admins(cp.State.CA())) == 0 {
+	} else if len(d.Admins(cp.State.PresentCA())) == 0 {
 		fmt.Fprintf(out, "To get a kubeconfig, run: %s\n", d.WithClusterFlags("kubectl ha kubeconfig"))
 	}
 }

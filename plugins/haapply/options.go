@@ -114,7 +114,7 @@ func (o *Options) Run(ctx context.Context) error {
 	defer hosts.Close()
 
 	// A pipeline must not find an admin's key in its folder, or a change in every plan.
-	if ca := hosts.State().CA(); ca != "" && !o.Changed("write-kubeconfig") && !o.MergeKubeconfig &&
+	if ca := hosts.State().PresentCA(); ca != "" && !o.Changed("write-kubeconfig") && !o.MergeKubeconfig &&
 		len(kube.FindAdmins(o.Kubeconfigs, ca)) == 0 {
 		k.Path = ""
 	}

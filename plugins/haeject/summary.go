@@ -156,7 +156,7 @@ func (d dialog) redirectKubeconfig() string {
 	if !lb.None || flags == nil {
 		return ""
 	}
-	return flags.Redirect(d.executor.State().CA(), func(host string) bool {
+	return flags.Redirect(d.executor.State().PresentCA(), func(host string) bool {
 		return d.Target.Listed && config.SameAddress(d.entry().Conn.Address(), host) ||
 			slices.ContainsFunc(d.Target.Addresses, func(a netip.Addr) bool { return config.SameAddress(a.String(), host) })
 	}, lb.APIServer())

@@ -44,22 +44,8 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	command.AddCommand(
 		subcommand("start", "Move a host's clients and pods to the others, and stop k0s there", &start.host, start),
 		subcommand("end", "Start k0s on a host, and put it back in service", &end.host, end))
-	declareSubcommandFlags(command)
+	cli.DeclareSubcommandFlags(command)
 	return command
-}
-
-// declareSubcommandFlags lets flags come before the subcommand. Cobra assumes that an unknown flag has a value, so it
-// would skip "start" in "--yes start". The subcommand still parses all flags itself.
-func declareSubcommandFlags(command *cobra.Command) {
-	for _, child := range command.Commands() {
-		child.Flags().VisitAll(func(flag *pflag.Flag) {
-			if command.Flags().Lookup(flag.Name) == nil {
-				hidden := *flag
-				hidden.Hidden = true
-				command.Flags().AddFlag(&hidden)
-			}
-		})
-	}
 }
 
 type subcommandOptions interface {

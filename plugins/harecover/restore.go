@@ -54,7 +54,7 @@ func (o *Options) restore(ctx context.Context) error {
 	e := execute.New(commandName, hosts, execute.Inputs{Backup: file, KeepVersion: o.KeepVersion})
 	return e.Run(ctx, execute.Command{
 		Goal: plan.Restore{Began: o.now(), PoweredOff: o.PoweredOff, Backup: plan.Backup{
-			CA: file.Fingerprint, Snapshot: file.Snapshot.SHA256, Origin: file.Origin(),
+			CA: file.Fingerprint, Keys: file.Keys.For(file.Fingerprint), Snapshot: file.Snapshot.SHA256, Origin: file.Origin(),
 			NewAddress: !config.SameAddress(file.Address(), cp.File.LoadBalancer.Address),
 		}},
 		Warn: func(_ context.Context, p plan.Plan) { warnOfDynamicConfig(e.Scope(), file, p) },

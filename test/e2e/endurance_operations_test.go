@@ -73,6 +73,8 @@ var operations = []operation{
 		return command{plugin: haApply, args: []string{"--yes"}, takes: time.Minute, stops: 1}
 	}},
 	{name: "ha reboot", from: 3, to: 5, prepare: (*round).rebooting, notWith: hostFaults},
+	{name: "ha rotate", from: 3, to: 5, prepare: func(r *round) command { return r.rotating("start") }},
+	{name: "ha rotate abort", from: 3, to: 5, prepare: func(r *round) command { return r.rotating("abort") }},
 	{name: "ha backup", from: 3, to: 5, prepare: always(backingUp)},
 	{name: "etcd-members", from: 3, to: 5, prepare: func(r *round) command {
 		return command{plugin: etcdMembers, takes: 3 * time.Second, stops: 1, args: pick(r.random, [][]string{
@@ -138,6 +140,21 @@ func (r *round) rebooting() command {
 		}
 	}
 	return command{plugin: haReboot, args: append([]string{"--yes"}, hosts...), takes: time.Minute, stops: 1, then: check}
+}
+
+// rotating finishes the rotation that an earlier round has started, so the rounds in between run during it. Otherwise, it
+// starts one. It only aborts that in the same round, because then the clients still have the old keys.
+func (r *round) rotating(subcommand string) command {
+	rotate := func(args ...string) command {
+		return command{plugin: haRotate, args: append(args, "--yes"), takes: 2 * time.Minute, stops: 1}
+	}
+	if r.sh(r.members[0], "ls /var/lib/k0s/pki | grep -x rotation || :") != "" {
+		return rotate("finish", "--restart-workloads")
+	}
+	if subcommand == "abort" {
+		r.succeed(rotate("start"))
+	}
+	return rotate(subcommand)
 }
 
 // removingLearner adds a learner that never starts, like a failed join.

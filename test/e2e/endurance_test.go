@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -45,18 +46,24 @@ func TestEndurance(t *testing.T) {
 		// Like a pod, it needs kubernetes.default if a restore replaces all controllers that it knows.
 		t.Setenv("KUBERNETES_SERVICE_HOST", s.virtualAddress())
 		t.Setenv("KUBERNETES_SERVICE_PORT", "6443")
-		s.startSyncer(s.serviceAccount(), "one", (&syncerRig{site: s}).balancersFlag(), "--resync=10s")
 	}
+	stopSyncer, syncerCA := func() {}, ""
 
 	members, written, start := guide, &ledger{}, time.Now()
 	for number := uint64(1); time.Since(start) < *duration && !t.Failed(); number++ {
 		random := rand.New(rand.NewPCG(seed, number))
 		op, f := choose(random, len(members))
+		if localSyncer {
+			folder := s.serviceAccount() // its token expires after an hour
+			ca, err := os.ReadFile(folder + "/ca.crt")
+			if s.must(err); string(ca) != syncerCA { // ha rotate only restarts pods
+				stopSyncer()
+				running := s.startSyncer(folder, "one", (&syncerRig{site: s}).balancersFlag(), "--resync=10s")
+				stopSyncer, syncerCA = func() { running.stop() }, string(ca)
+			}
+		}
 		t.Run(fmt.Sprintf("%d %s, %s", number, op.name, f.name), func(t *testing.T) {
 			r := &round{site: s.in(t), random: random, number: number, members: members, role: role, written: written}
-			if localSyncer {
-				r.serviceAccount() // its token expires after an hour
-			}
 			members = r.play(op, f)
 		})
 	}

@@ -267,7 +267,10 @@ func etcdIncidents() []incident {
 		},
 		{
 			name: "etcd's CA expires soon", finding: health.CAExpiring,
-			cause: signEtcdCA(10), byHand: signEtcdCA(3650),
+			cause: signEtcdCA(10), then: func(s *site) {
+				s.followAdvice(incident{finding: health.Rotation})
+				s.checkRotated(guide...)
+			},
 		},
 		{name: "etcd's CA has expired", finding: health.CAExpired, cause: signEtcdCA(0), byHand: signEtcdCA(3650)},
 		{

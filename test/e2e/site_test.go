@@ -32,6 +32,7 @@ const (
 	haStatus      = "status"
 	haReboot      = "reboot"
 	haRestart     = "restart"
+	haRotate      = "rotate"
 	haMaintenance = "maintenance"
 	haBackup      = "backup"
 	haRecover     = "recover"

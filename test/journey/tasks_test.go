@@ -31,6 +31,10 @@ func inOrder(seed uint64) []task {
 		{{"reboot", settled(changes("cat /proc/sys/kernel/random/boot_id", (*journey).allHosts))}},
 		{{"maintenance start", settled((*journey).startMaintenance)}, {"maintenance end", (*journey).endMaintenance}},
 		{{"restart", changes("sha256sum /var/lib/k0s/pki/server.crt", (*journey).members)}},
+		{
+			{"rotate start", settled(changes("sha256sum /var/lib/k0s/pki/ca.key", (*journey).members))},
+			{"rotate finish", (*journey).finishRotation},
+		},
 		{{"backup", (*journey).backUp}},
 		{{"recover --from-backup", (*journey).restore}},
 		{{"recover", (*journey).recoverQuorum}},
@@ -152,6 +156,10 @@ func (j *journey) endMaintenance(command string) {
 	j.run(j.withHosts(command, j.inMaintenance) + " --yes")
 	j.on(j.inMaintenance, "pgrep kube-apiserver")
 	j.inMaintenance = ""
+}
+
+func (j *journey) finishRotation(command string) {
+	says("no longer work")(j, command+" --yes --restart-workloads")
 }
 
 func (j *journey) backUp(command string) {

@@ -131,7 +131,7 @@ func (s *scenario) followError(c *cluster, failed []string, err error, calm bool
 		if strings.Contains(err.Error(), mayBeRemoved(h.address)) {
 			s.resetRemoved(c, h)
 		}
-		if strings.Contains(err.Error(), stillRuns(h)) && !slices.Contains(c.file.controllers, h) {
+		if strings.Contains(err.Error(), stillRuns(h)) && !slices.Contains(c.file.staying(c.file.controllers), h) {
 			s.lose(h)
 		}
 		if h.data != nil && !slices.Contains(c.file.controllers, h) && slices.Contains(s.namesIn(err.Error()), h.name) {

@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -86,7 +87,8 @@ func (r *run) checkMatches() {
 	for _, h := range slices.Concat(r.file.controllers, r.file.workers) {
 		_, isMember := etcd.ByAddress(membersOf(api.data), h.address)
 		belongs := isMember || objectOf(api.data.nodes, h).host != nil
-		if r.file.leaves(h) && belongs || !r.file.leaves(h) && (!belongs || h.outdated || r.bypasses(h)) {
+		isKnown := r.state.Identity().HasCA(cmp.Or(h.keys.kubeletCA, h.ca)) // not if a restore has lost the newer CAs
+		if r.file.leaves(h) && belongs && (isKnown || h.ca == "" || h.role == controller) || !r.file.leaves(h) && (!belongs || h.outdated || r.bypasses(h)) {
 			r.fail(converges, "ha apply has succeeded, but %s doesn't match the cluster file", h)
 		}
 	}
@@ -153,14 +155,19 @@ func (r *run) executeUpdate(action plan.Action) error {
 		return inTurn(hosts, func(h *host) error {
 			r.handOver(h)
 			r.restarted = append(r.restarted, h)
-			return r.restart(h, h.config)
+			return inOrder(func() error { return r.restart(h, h.config) }, func() error { return r.unmarkKubelet(h, a.Marked) })
 		})
 	case plan.RestartDown:
 		return inTurn(filter(hosts, func(h *host) bool { return !h.serves() }), func(h *host) error {
 			return r.restartFailed(h, r.ask)
 		})
 	case plan.UpdateWorkers:
-		return inTurn(hosts, r.updateWorker)
+		return inTurn(hosts, func(h *host) error {
+			if err := r.updateWorker(h); err != nil || !slices.Contains(r.workers, h) {
+				return err
+			}
+			return r.unmarkKubelet(h, a.Marked)
+		})
 	case plan.RestartFailed:
 		return inTurn(hosts, func(h *host) error {
 			if h.serves() && slices.Contains(r.hostsOf(a.Down), h) {
@@ -278,13 +285,23 @@ func (r *run) updateWorker(h *host) error {
 		func() error { return r.dropSettings(h) })
 }
 
-func (r *run) restartFailed(h *host, write func(*host) error) error {
-	check := func(h *host) error {
-		if err := r.ask(h); err != nil || h.leader == nil {
-			return err
-		}
-		return r.checkOthers(h)
+// checkOthersIfVoting only protects a quorum that the host's member is part of.
+func (r *run) checkOthersIfVoting(h *host) error {
+	if err := r.ask(h); err != nil || h.leader == nil {
+		return err
 	}
+	return r.checkOthers(h)
+}
+
+func (r *run) unmarkKubelet(h *host, marked []string) error {
+	if !slices.Contains(marked, h.name) {
+		return nil
+	}
+	return r.markKubelet(h, false)
+}
+
+func (r *run) restartFailed(h *host, write func(*host) error) error {
+	check := r.checkOthersIfVoting
 	return inOrder(
 		func() error { return check(h) },
 		func() error { return write(h) },
@@ -316,7 +333,7 @@ func (r *run) revive(h *host) error {
 }
 
 func (r *run) checkpointOf(v plan.Move) k0s.Checkpoint {
-	return k0s.Checkpoint{Cluster: r.find(v.ID).ca, Began: r.now, MovedFrom: v.From.String()}
+	return k0s.Checkpoint{Cluster: r.find(v.ID).signs(), Began: r.now, MovedFrom: v.From.String()}
 }
 
 func (r *run) moveMembers(moves plan.Moves) error {

@@ -68,7 +68,7 @@ func (r *run) ejectGoal(args []string) plan.Goal {
 	if r.stopped = errors.Join(plan.EjectObstacles(state)...); r.stopped != nil {
 		return nil
 	}
-	api := first(r.reachable(r.file.controllers), func(h *host) bool { return h.serves() && h.ca == state.CA() })
+	api := first(r.reachable(r.file.controllers), func(h *host) bool { return h.serves() && state.Identity().HasCA(h.signs()) })
 	if api == nil {
 		r.stopped = errNoAPI
 		return nil
@@ -278,7 +278,7 @@ func (r *run) removeServers(addresses []netip.Addr, enabled func(*host) bool) er
 // poll is like Scope.Poll.
 func (r *run) poll() etcd.State {
 	return viewsOf(filter(r.reachable(r.seen.connected), func(h *host) bool {
-		return h.ca == r.seed.ca && (r.isVoter(h) || !plan.Host{ID: h.name}.In(r.stage.Scope.Ignored))
+		return h.ca == r.seed.ca && r.isInState(h) && (r.isVoter(h) || !plan.Host{ID: h.name}.In(r.stage.Scope.Ignored))
 	}))
 }
 
@@ -297,7 +297,7 @@ func (l removal) stop(a plan.StopTarget) error {
 	if err := l.ask(l.target); err != nil {
 		return err
 	}
-	if !l.changedData {
+	if l.leftEtcd != l.target {
 		if err := l.checkNow(a.CheckEtcd); err != nil {
 			return err
 		}
@@ -311,7 +311,7 @@ func (l removal) leaveEtcd() error {
 	if err := inOrder(func() error { return l.ask(l.seed) }, func() error { return l.checkNow(l.CheckEtcd) }); err != nil {
 		return err
 	}
-	l.changedData = true
+	l.changedData, l.leftEtcd = true, l.target
 	if m := l.seed.data.member(l.Member.ID); m.id != 0 {
 		l.changeNow(l.seed, "remove the member "+l.Name, func() { l.commit(l.seed, func(s *state) { s.removeMember(m) }) })
 	}
@@ -357,7 +357,7 @@ func (r *run) checkEject(c plan.Check) error {
 	case plan.WorkerCanBeReset:
 		w := first(r.state.Workers, func(w health.Worker) bool { return w.ID == r.stage.Removal.HostID })
 		return errors.Join(r.checkServer(w),
-			problemIf(w.CA != "" && w.CA != r.seed.ca, "%s is a worker of another cluster", w.ID))
+			problemIf(w.CA != "" && !r.state.Identity().HasCA(w.CA), "%s is a worker of another cluster", w.ID))
 	case plan.TargetIsDown:
 		return checkEach(r.stage.Removal.Addresses, func(address netip.Addr) error {
 			h := r.at(address)

@@ -35,7 +35,7 @@ func (r *run) resetGoal(args []string) plan.Goal {
 		Next: "next", OnHosts: slices.ContainsFunc(controllers, func(h *host) bool { return h.hasKept }),
 	}}
 	if b, ca := r.cluster.beforeReset, mainCA(controllers); b.backup != nil && (ca == "" || ca == b.ca) {
-		goal.Backups.Earlier = plan.EarlierBackup{Path: b.name(), CA: b.ca, Taken: b.taken}
+		goal.Backups.Earlier = plan.EarlierBackup{Path: b.name(), CA: b.signs(), Taken: b.taken}
 	}
 	r.complete = r.observeForReset
 	return goal
@@ -110,7 +110,7 @@ func (r *run) takeLastBackup(a plan.TakeLastBackup) error {
 	if missing := r.cluster.owed & r.seen.reachableWrites &^ h.data.writes; missing != 0 {
 		r.fail(keepsData, "the last backup from %s lacks the writes %v", h, missing.numbers())
 	}
-	b := &backup{id: r.newID(), ca: h.ca, config: h.config, state: h.data.state}
+	b := &backup{id: r.newID(), ca: h.ca, keys: h.keys, config: h.config, state: h.data.state}
 	r.cluster.backups, r.cluster.beforeReset = with(r.cluster.backups, b), lastBackup{b, r.now}
 	r.tell("%s: take %s", h, b.name())
 	return nil

@@ -1,6 +1,7 @@
 package simulator
 
 import (
+	"cmp"
 	"errors"
 	"net/netip"
 	"slices"
@@ -28,12 +29,14 @@ func restoreArea() area {
 
 func (b *backup) name() string { return "backup" + strconv.FormatUint(b.id, 10) }
 
+func (b *backup) signs() string { return cmp.Or(b.keys.signs, b.ca) }
+
 func restoreCommand(b *backup) []string { return []string{"recover", "--from-backup", b.name()} }
 
 func (r *run) restoreGoal(args []string) plan.Goal {
 	r.backup = first(r.cluster.backups, func(b *backup) bool { return b.name() == args[1] })
 	goal := plan.Restore{Began: r.now, Backup: plan.Backup{
-		CA: r.backup.ca, Snapshot: []byte(r.backup.name()),
+		CA: r.backup.signs(), Keys: r.backup.keys.record, Snapshot: []byte(r.backup.name()),
 		NewAddress: r.backup.address() != r.file.address && !slices.Contains(r.file.controllers[:1], r.at(r.backup.address())),
 	}}
 	// A host in the file only needs this if its member is left at a previous address, where nothing runs.
@@ -86,7 +89,12 @@ func (r *run) restoreData(h *host, a plan.RestoreData) error {
 	c := r.configFor(h)
 	if err := inOrder(
 		func() error { return r.change(h, "write k0s.yaml", func() { h.config = c }) },
-		func() error { return r.change(h, "restore the CA", func() { h.ca = r.backup.ca }) },
+		func() error {
+			return r.change(h, "restore the keys", func() {
+				h.receiveKeys(r.backup.ca, r.backup.signs())
+				h.keys.record, h.keys.partial = a.Keys, false
+			})
+		},
 		func() error { return r.ask(h) },
 	); err != nil || h.data != nil {
 		return errors.Join(err, problemIf(h.data != nil, "%s has etcd data", h))

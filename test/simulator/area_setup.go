@@ -138,6 +138,7 @@ func (r *run) install(h *host, needsToken bool) error {
 	})
 	c.balances = c.balances && isKnown
 	return inOrder(
+		func() error { return r.inheritKeys(h) },
 		func() error {
 			return r.change(h, "write k0s.yaml", func() { h.config, h.outdated = c, r.seed.outdated })
 		},

@@ -114,14 +114,14 @@ func (r *run) undoJoin(h *host, mayReset bool) error {
 		func() error {
 			return r.change(h, "move aside what the join has left", func() {
 				if h.moveDataAside(); r.inspected(h).ca == "" {
-					h.ca = ""
+					h.ca, h.keys = "", keys{}
 				}
 			})
 		})
 }
 
 func (r *run) createToken(joining role) (*token, error) {
-	t := &token{server: r.clientAddress(), expires: r.now.Add(tokenLifetime)}
+	t := &token{server: r.clientAddress(), ca: r.seed.signs(), expires: r.now.Add(tokenLifetime)}
 	if r.file.kind.isInternal() || r.file.kind == kubeVIP && joining == controller {
 		t.server = r.seed.address
 	}

@@ -97,11 +97,18 @@ func (h *host) moveDataAside() {
 }
 
 // startsEtcd reports whether k0s starts etcd, and etcd can listen at the address in k0s.yaml.
-func (h *host) startsEtcd() bool { return h.running && h.data != nil && h.loaded.address == h.address }
+func (h *host) startsEtcd() bool {
+	return h.running && h.data != nil && h.loaded.address == h.address && !h.loadedKeys.partial
+}
 
 // peers reports whether the etcd members on two hosts can connect to each other.
 func (h *host) peers(other *host) bool {
 	return h == other || h.reaches(other) && !h.firewalled && !other.firewalled
+}
+
+// trustsPeer reports whether two members accept each other's certificates.
+func (h *host) trustsPeer(other *host) bool {
+	return h.accepts(other.loadedKeys.signs) && other.accepts(h.loadedKeys.signs)
 }
 
 // serves reports whether the host's API server is ready.
@@ -131,7 +138,7 @@ func (w *world) elect() {
 		}
 		log := &candidate.data.state
 		followers := filter(running, func(h *host) bool {
-			return h.etcdRuns && h.leader == nil && h.peers(candidate) && h.data.history == log.history &&
+			return h.etcdRuns && h.leader == nil && h.peers(candidate) && h.trustsPeer(candidate) && h.data.history == log.history &&
 				h.data.index <= log.index && log.member(h.data.id).address == h.address
 		})
 		votes := filter(followers, func(h *host) bool { return isVoter(log.member(h.data.id)) })
@@ -149,6 +156,7 @@ func (w *world) elect() {
 // learnsOfRemovalFrom reports whether a peer tells the host's member that it was removed. etcd then stops.
 func (h *host) learnsOfRemovalFrom(peer *host) bool {
 	return slices.Contains(peer.data.removed, h.data.id) && peer.data.cluster == h.data.cluster && h.peers(peer) &&
+		h.trustsPeer(peer) &&
 		h.data.memberAt(peer.address).id != 0
 }
 

@@ -118,7 +118,7 @@ func (s *scenario) clientWrite(c *cluster) {
 func (s *scenario) takeBackup(c *cluster) {
 	s.clientWrite(c)
 	if api := s.apiFor(c); api != nil && api.serves() && api.owner == c && !api.data.checkpoint.NeedsBackup() {
-		b := &backup{id: s.newID(), ca: api.ca, config: api.config, state: api.data.state}
+		b := &backup{id: s.newID(), ca: api.ca, keys: api.keys, config: api.config, state: api.data.state}
 		c.backups = with(c.backups, b)
 		s.tell("The user takes %s on %s.", b.name(), api)
 	}

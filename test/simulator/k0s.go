@@ -15,7 +15,8 @@ type installation struct {
 	needsToken         bool // the service has --token-file, so k0s never creates a cluster
 	token              *token
 	config             config
-	ca                 string
+	ca                 string // its cluster's first one, even after a rotation
+	keys               keys
 	data               *data
 	used               bool       // the data directory has files, such as manifests, images and the volumes of pods
 	server             netip.Addr // in a worker's kubelet.conf
@@ -29,6 +30,7 @@ type process struct {
 	running       bool
 	startedByHand bool // without any advice to do so
 	loaded        config
+	loadedKeys    keys
 	joinsAs       uint64 // ID of the member that etcd has added for it
 	registered    bool   // it has written its Node and EtcdMember
 	ready         bool   // its API server has been ready, so `k0s status` responds
@@ -56,6 +58,7 @@ func (c config) exists() bool { return c.address.IsValid() }
 // token is a join token.
 type token struct {
 	server  netip.Addr
+	ca      string
 	expires time.Time
 }
 
@@ -75,12 +78,13 @@ type objects struct {
 
 // object is a Node or an EtcdMember.
 type object struct {
-	host       *host
-	address    netip.Addr
-	member     uint64
-	mark       string
-	cordoned   bool
-	runsSyncer bool // the Node has the label for that
+	host          *host
+	address       netip.Addr
+	member        uint64
+	mark          string
+	cordoned      bool
+	awaitsRestart bool
+	runsSyncer    bool // the Node has the label for that
 }
 
 // saved is the load balancer in the ConfigMap.
@@ -104,7 +108,7 @@ func changed(objects []object, h *host, change func(*object)) []object {
 
 func (h *host) start() {
 	if h.installed && !h.running && !h.off {
-		h.process, h.used = process{running: true, loaded: h.config}, true
+		h.process, h.used = process{running: true, loaded: h.config, loadedKeys: h.keys}, true
 		h.starts++
 	}
 }
@@ -174,8 +178,8 @@ func (w *world) advanceJoin(h *host) bool {
 	switch {
 	case api == nil:
 		return false
-	case h.ca != api.ca:
-		h.ca = api.ca
+	case h.ca != api.ca || h.signs() != h.token.ca:
+		h.receiveKeys(api.ca, h.token.ca)
 	case api.data.memberAt(h.loaded.address).id != 0, !w.allVotersFollow(api.leader),
 		slices.ContainsFunc(api.data.members, func(m member) bool { return m.learner }):
 		return false
@@ -192,7 +196,8 @@ func (w *world) accepting(h *host) *host {
 	if h.token == nil || w.now.After(h.token.expires) {
 		return nil
 	}
-	if api := w.route(h.network, h.token.server); api != nil && api.serves() && slices.Contains(api.data.tokens, h.token) {
+	if api := w.route(h.network, h.token.server); api != nil && api.serves() && slices.Contains(api.data.tokens, h.token) &&
+		api.accepts(h.token.ca) {
 		return api
 	}
 	return nil
@@ -202,7 +207,8 @@ func (w *world) advanceWorker(h *host) bool {
 	if h.ca == "" {
 		api := w.accepting(h)
 		if api != nil {
-			h.ca, h.server = api.ca, h.token.server
+			h.server = h.token.server
+			h.receiveKeys(api.ca, h.token.ca)
 		}
 		return api != nil
 	}
@@ -236,7 +242,7 @@ func (w *world) apiOf(h *host) *host {
 	if h.role == worker && h.owner.file.kind == none && (api == nil || !api.serves()) { // node-local load balancing
 		api = first(w.hosts, func(other *host) bool { return other.owner == h.owner && other.serves() && h.reaches(other) })
 	}
-	if !h.running || api == nil || !api.serves() || api.ca != h.ca {
+	if !h.running || api == nil || !api.serves() || api.ca != h.ca || !api.acceptsKubelet(h) {
 		return nil
 	}
 	return api

@@ -61,7 +61,7 @@ func (r *run) observeForStatus() *health.Snapshot {
 		e.Forwarding = r.observeForwarding(s.Etcd.Members)
 	}
 	s.Settings = &health.Settings{Syncer: f.syncer}
-	for _, h := range filter(r.reachable(f.staying(f.controllers)), func(h *host) bool { return h.ca != "" && h.ca == s.CA() }) {
+	for _, h := range filter(r.reachable(f.staying(f.controllers)), func(h *host) bool { return s.Identity().HasCA(h.signs()) }) {
 		s.Settings.Versions = append(s.Settings.Versions, version)
 		if h.outdated || r.bypasses(h) || h.config.address != h.address {
 			s.Settings.Changes, s.Settings.Hosts = "k0s.yaml", append(s.Settings.Hosts, h.name)
@@ -232,7 +232,8 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 	if c.Name = h.name; h.kubelet {
 		c.Node = h.name
 	}
-	c.CA, c.EtcdData, c.Token, c.PeerAddress = h.ca, h.data != nil, h.data != nil && h.token != nil, h.config.address
+	observeKeys(h, &c)
+	c.EtcdData, c.Token, c.PeerAddress = h.data != nil, h.data != nil && h.token != nil, h.config.address
 	c.Unfinished.Update = h.previous != nil
 	c.Configured, c.ExternalAddress = h.config.exists(), textOf(h.config.external)
 	c.VirtualAddresses, c.Balances = strings.Fields(textOf(h.config.virtual)), h.config.balances
@@ -256,7 +257,7 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 	default:
 		c.Stored, c.AwaitsPeers = new(viewOf(h)), h.etcdRuns
 	}
-	if h.data.checkpoint != nil && h.data.checkpoint.Cluster == h.ca {
+	if h.data.checkpoint != nil && slices.Contains(c.Keys.With(c.CA).CAs, h.data.checkpoint.Cluster) {
 		c.Unfinished.Checkpoint = new(*h.data.checkpoint)
 		c.Unfinished.Checkpoint.Unchanged = h.data.stamp == h.data.index
 	}
@@ -266,7 +267,11 @@ func (r *run) observeController(h *host, ca string) health.Controller {
 func (r *run) observeWorker(h *host, nodes []kube.Node) health.Worker {
 	w := health.Worker{Host: r.observeHost(h)}
 	if w.SSH == nil && h.ca != "" {
-		w.Server, w.CA, w.Bypasses = urlOf(h.server), h.ca, r.bypasses(h)
+		w.Server, w.CA, w.Bypasses = urlOf(h.server), cmp.Or(h.keys.kubeletCA, h.ca), r.bypasses(h)
+		w.OtherIssuer = h.hasOtherIssuer()
+		if len(h.keys.issuer) > 0 && !w.OtherIssuer {
+			w.Kubelet = kube.NodeCertificate{Node: h.name, Expires: r.now.AddDate(1, 0, 0)}
+		}
 	}
 	if slices.ContainsFunc(nodes, func(n kube.Node) bool { return n.Name == h.name }) {
 		w.Name, w.Node = h.name, h.name
@@ -312,7 +317,7 @@ func (r *run) observeObjects(api *host) *health.Objects {
 	for _, n := range d.nodes {
 		o.Nodes = append(o.Nodes, kube.Node{
 			Name: n.host.name, Addresses: []netip.Addr{n.address}, Ready: r.isReady(n.host, api),
-			ControlPlane: n.host.role == controller, DrainedBy: n.mark, Cordoned: n.cordoned,
+			ControlPlane: n.host.role == controller, DrainedBy: n.mark, Cordoned: n.cordoned, AwaitsRestart: n.awaitsRestart,
 		})
 	}
 	for _, m := range d.etcdMembers {

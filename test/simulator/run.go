@@ -29,6 +29,7 @@ type area struct {
 func areas() []area {
 	return []area{
 		setUpArea(), recoverArea(), restoreArea(), ejectArea(), resetArea(), maintenanceArea(), applyArea(), addressArea(), etcdArea(),
+		rotateArea(),
 	}
 }
 
@@ -70,6 +71,7 @@ type run struct {
 	restarted    []*host     // by an update
 	rollbacks    []func()
 	changedData  bool    // so there's no rollback
+	leftEtcd     *host   // the latest one that the run has removed
 	incomplete   []error // with which the command fails at its end
 
 	// The other fields are the stage's scope.
@@ -229,10 +231,14 @@ func (r *run) dispatch(what any, call func(area) error) error {
 	panic(fmt.Sprintf("the simulator has no model of %T %[1]v: add it to one of the files area_*.go", what))
 }
 
+// isInState is false for a host that health.Snapshot.DropRemoved has left out.
+func (r *run) isInState(h *host) bool {
+	return !r.file.leaves(h) || slices.ContainsFunc(r.state.Hosts(), func(seen health.Host) bool { return seen.ID == h.name })
+}
+
 func (r *run) use(scope plan.Scope) {
 	included := func(h *host) bool {
-		return !plan.Host{ID: h.name}.In(slices.Concat(scope.Ignored, scope.Leaving)) && r.seen.reached(h) &&
-			(!r.file.leaves(h) || slices.ContainsFunc(r.state.Hosts(), func(seen health.Host) bool { return seen.ID == h.name }))
+		return !plan.Host{ID: h.name}.In(slices.Concat(scope.Ignored, scope.Leaving)) && r.seen.reached(h) && r.isInState(h)
 	}
 	r.controllers, r.workers = filter(r.file.controllers, included), filter(r.file.workers, included)
 	r.seed, r.tolerated, r.members = r.find(scope.Seed.ID), r.hostsOf(scope.Tolerated), scope.Members

@@ -2,6 +2,7 @@ package simulator
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"strings"
 )
@@ -110,6 +111,13 @@ func (h *host) describe(text *strings.Builder) {
 	note(h.running || h.proxy.running, "running")
 	note(h.serves(), "serving")
 	note(h.ca != "", "%s", h.ca)
+	note(h.signs() != h.ca && h.role == controller, "signs=%s", h.keys.signs)
+	note(h.keys.trusts != "", "trusts=%s", h.keys.trusts)
+	note(h.keys.partial, "partial-keys")
+	note(h.keys.record.Rotation != nil, "rotation=%v", h.keys.record.Rotation)
+	note(h.keys.record.CleansUp, "cleans-up")
+	note(h.kubelet && cmp.Or(h.keys.issuer, h.ca) != h.ca, "kubelet=%s", h.keys.issuer)
+	note(h.kubelet && h.hasOtherIssuer(), "kubelet-trusts=%s", h.keys.kubeletCA)
 	note(h.outdated, "outdated")
 	note(h.previous != nil, "updating")
 	note(h.token != nil, "token")
@@ -149,6 +157,7 @@ func (o objects) describe(text *strings.Builder) {
 		note(true, "node/%s", n.host)
 		note(n.mark != "", "(marked)")
 		note(n.cordoned, "(cordoned)")
+		note(n.awaitsRestart, "(awaits restart)")
 		note(n.runsSyncer, "(syncer)")
 	}
 	for _, m := range o.etcdMembers {

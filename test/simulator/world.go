@@ -69,6 +69,7 @@ func (f *file) add(h *host) {
 type backup struct {
 	id     uint64
 	ca     string
+	keys   keys
 	config config
 	state  state
 }

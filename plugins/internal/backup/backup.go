@@ -124,6 +124,7 @@ func (f *File) read() (err error) {
 	if f.Settings, err = config.ParseObject(f.Config); err != nil {
 		return fmt.Errorf("reading its k0s.yaml: %w", err)
 	}
+	f.Settings, _ = controlplane.WithoutOverlap(f.Settings)
 	return nil
 }
 

@@ -62,8 +62,10 @@ type Occasion string
 
 // The occasions for a backup.
 const (
-	BeforeUpgrade Occasion = "before-upgrade"
-	BeforeRestore Occasion = "before-restore"
+	BeforeUpgrade  Occasion = "before-upgrade"
+	BeforeRestore  Occasion = "before-restore"
+	BeforeRotation Occasion = "before-rotation"
+	AfterRotation  Occasion = "after-rotation"
 )
 
 // Save takes a backup that stays on the controller. The schedule never deletes it.

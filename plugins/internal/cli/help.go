@@ -128,3 +128,17 @@ func bind(text string) string {
 }
 
 func unbind(text string) string { return strings.ReplaceAll(text, "\x01", " ") }
+
+// DeclareSubcommandFlags lets flags come before the subcommand. Cobra assumes that an unknown flag has a value, so it
+// would skip "start" in "--yes start". The subcommand still parses all flags itself.
+func DeclareSubcommandFlags(command *cobra.Command) {
+	for _, child := range command.Commands() {
+		child.Flags().VisitAll(func(flag *pflag.Flag) {
+			if command.Flags().Lookup(flag.Name) == nil {
+				hidden := *flag
+				hidden.Hidden = true
+				command.Flags().AddFlag(&hidden)
+			}
+		})
+	}
+}

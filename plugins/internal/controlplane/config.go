@@ -29,7 +29,8 @@ func (m *Controller) ReadConfig(ctx context.Context) (invalid *health.Cause, err
 	if err != nil {
 		return nil, err
 	}
-	m.Config, err = config.ParseObject(data)
+	object, err := config.ParseObject(data)
+	m.Config, m.Overlaps = WithoutOverlap(object)
 	return machine.CauseOf(err), nil
 }
 
@@ -47,6 +48,7 @@ func (m *Controller) DiffConfig(ctx context.Context, object config.Object) ([]st
 	}
 	var before []byte
 	if current, err := config.ParseObject(text); err == nil && len(current) > 0 { // an invalid file is replaced
+		current, _ = WithoutOverlap(current)
 		if before, err = m.wanted.Show(current).YAML(); err != nil {
 			return nil, err
 		}
@@ -60,7 +62,11 @@ func (m *Controller) DiffConfig(ctx context.Context, object config.Object) ([]st
 
 // WriteConfig writes k0s.yaml, and keeps a backup of the user's original.
 func (m *Controller) WriteConfig(ctx context.Context, object config.Object) error {
-	text, err := object.YAML()
+	var text []byte
+	object, err := m.withOverlap(ctx, object)
+	if err == nil {
+		text, err = object.YAML()
+	}
 	if err != nil {
 		return fmt.Errorf("writing %s: %w", k0s.ConfigPath, err)
 	}

@@ -26,6 +26,8 @@ type Controller struct {
 	*machine.Machine
 	// Config is its k0s.yaml, or nil if it has no valid one. The file can have secrets, so it isn't part of the state.
 	Config config.Object
+	// Overlaps says that the file also has the fields of a rotation, which Config lacks.
+	Overlaps bool
 
 	wanted  config.K0s // from the cluster file
 	connect Connectors

@@ -259,7 +259,7 @@ func (e *Executor) step(action plan.Action) step.Step {
 	case plan.RemoveBackupTimer:
 		return backup.Unschedule(cp)
 	}
-	panic(fmt.Sprintf("no step for the action %T", action))
+	return e.rotationStep(action)
 }
 
 // configure returns the code that compares a part of the cluster with the cluster file, and corrects it.
@@ -290,6 +290,8 @@ func (e *Executor) configure(part plan.Configure) step.Step {
 		return writeKubeconfig(cp, kubeconfigFile(e.Kubeconfig))
 	case plan.KubeconfigRenewal:
 		return renewKubeconfigs(cp, e.expiringAdmins())
+	case plan.KubeconfigKeys:
+		return e.rekeyKubeconfigs()
 	case plan.ConfigMap:
 		return saveHosts(cp)
 	case plan.Syncer:

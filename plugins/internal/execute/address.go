@@ -37,7 +37,7 @@ func (e *Executor) certifyAddress(a plan.CertifyAddress) step.Step {
 }
 
 func (e *Executor) movedKubeconfigs(a plan.MoveKubeconfigs) map[string]*clientcmdapi.Config {
-	return kube.MovedKubeconfigs(e.options.AllKubeconfigs(), e.cp.State.CA(), a.From, e.lb.Config.Address)
+	return kube.MovedKubeconfigs(e.options.AllKubeconfigs(), e.cp.State.PresentCA(), a.From, e.lb.Config.Address)
 }
 
 // moveKubeconfigs only warns about a file that it can't write, because the previous address keeps working.

@@ -18,6 +18,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/preflight"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rotate"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/syncerinstall"
 )
 
@@ -152,6 +153,9 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		return e.updater.CheckMoves(ctx, plan.Plan{stage})
 	case plan.RepairIsValid:
 		return e.updater.CheckRepair(ctx, plan.Plan{stage})
+	case plan.KeysCanBeReplaced:
+		a, _ := plan.Find[plan.CreateKeys](plan.Plan{stage})
+		return rotate.Check(ctx, cp, a, e.Authorities)
 	case plan.RolesMatch:
 		return preflight.Roles(cp)
 	case plan.SurvivorCanTakeOver:

@@ -13,6 +13,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/loop"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
@@ -36,6 +37,7 @@ type Inputs struct {
 	Entries      options.Entries        // for plan.FileEntries
 	Backup       *backup.File           // for a restore
 	KeepVersion  bool                   // a restore doesn't install the backup's k0s version
+	Authorities  k0s.Files              // the user's own CAs for a rotation
 	Removal      RemovalInputs
 	Rollout      RolloutInputs
 }

@@ -36,7 +36,8 @@ func (e *Executor) WriteKubeconfig(ctx context.Context) error {
 	if err := cli.Preflight(problems); err != nil {
 		return err
 	}
-	return errors.Join(writeKubeconfig(cp, k).Run(ctx), renewKubeconfigs(cp, e.expiringAdmins()).Run(ctx))
+	return errors.Join(e.rekeyKubeconfigs().Run(ctx), writeKubeconfig(cp, k).Run(ctx),
+		renewKubeconfigs(cp, e.expiringAdmins()).Run(ctx))
 }
 
 type kubeconfigFile options.KubeconfigFile
@@ -64,13 +65,13 @@ func (k kubeconfigFile) check(cp *controlplane.Scope) []error {
 	}
 	existing := present.Clusters[k.Context]
 	renamed := slices.ContainsFunc(slices.Collect(maps.Values(present.Clusters)), func(c *clientcmdapi.Cluster) bool {
-		return isAPIServer(c.Server, cp.File.LoadBalancer) && hasCA(c, cp.State.CA())
+		return isAPIServer(c.Server, cp.File.LoadBalancer) && hasCA(c, cp.State.Identity())
 	})
 	switch {
 	case existing == nil && len(present.Clusters) > 0 && !k.Merge && !renamed:
 		return []error{fmt.Errorf("%s belongs to another cluster: choose another file with --write-kubeconfig, or use "+
 			"--merge-kubeconfig", k.Path)}
-	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.State.CA()):
+	case existing != nil && !isAPIServer(existing.Server, cp.File.LoadBalancer) && !hasCA(existing, cp.State.Identity()):
 		return []error{fmt.Errorf("%s: its cluster %q has the server %s, not %s: rename one of them, or move the "+
 			"file away", k.Path, k.Context, existing.Server, cp.File.LoadBalancer.APIServer())}
 	}
@@ -87,11 +88,11 @@ func isAPIServer(server string, lb *config.LoadBalancer) bool {
 	return (config.SameAddress(host, lb.Address) || lb.HasHost(host)) && port == strconv.Itoa(lb.Ports.KubeAPI)
 }
 
-// hasCA reports whether a kubeconfig is for the cluster whose CA has this fingerprint. Its server may be a controller,
+// hasCA reports whether a kubeconfig is for this cluster. Its server may be a controller,
 // from before there was a load balancer.
-func hasCA(cluster *clientcmdapi.Cluster, ca string) bool {
+func hasCA(cluster *clientcmdapi.Cluster, id health.Identity) bool {
 	found, err := kube.Fingerprint(cluster.CertificateAuthorityData)
-	return err == nil && found == ca
+	return err == nil && id.HasCA(found)
 }
 
 // writeKubeconfig adds the cluster to the file, which only its owner can read. It only changes the current context if
@@ -166,7 +167,7 @@ func (k kubeconfigFile) add(cluster *clientcmdapi.Config) error {
 // expiringAdmins returns the copies of the admin certificate in the user's kubeconfigs that expire soon, or have expired.
 func (e *Executor) expiringAdmins() []kube.Admin {
 	lasts := func(a kube.Admin) bool { return time.Until(a.Expires) >= health.RenewBefore }
-	return slices.DeleteFunc(e.options.Admins(e.cp.State.CA()), lasts)
+	return slices.DeleteFunc(e.options.Admins(e.cp.State.PresentCA()), lasts)
 }
 
 // renewKubeconfigs copies the seed's admin certificate into the user's kubeconfigs, if it's valid for longer.
@@ -180,7 +181,7 @@ func renewKubeconfigs(cp *controlplane.Scope, admins []kube.Admin) step.Step {
 				return cp.Seed.At(err)
 			}
 			for _, a := range admins {
-				renewed, err := a.Renew(kubeconfig, cp.State.CA())
+				renewed, err := a.Renew(kubeconfig, cp.State.PresentCA())
 				switch {
 				case err != nil:
 					return fmt.Errorf("%s: %w", a.File, err)
@@ -191,6 +192,47 @@ func renewKubeconfigs(cp *controlplane.Scope, admins []kube.Admin) step.Step {
 				}
 			}
 			return nil
+		},
+	}
+}
+
+// rekeyKubeconfigs gives the user's kubeconfigs the seed's CA and admin certificate, if they have others of this cluster. A
+// restored copy has the same CAs, so their server has to be in the cluster file.
+func (e *Executor) rekeyKubeconfigs() step.Step {
+	cp := e.cp
+	isOurs := func(ca, server string) bool {
+		host, _ := kube.ServerHost(server)
+		isEntry := func(m *controlplane.Controller) bool { return config.SameAddress(m.Entry.Address(), host) }
+		return cp.State.Identity().HasCA(ca) && !cp.State.SignsWith(ca) &&
+			(isAPIServer(server, cp.File.LoadBalancer) || slices.ContainsFunc(cp.All.Listed, isEntry))
+	}
+	find := func(ctx context.Context) (map[string]*clientcmdapi.Config, error) {
+		if !cp.State.HasRotated() {
+			return nil, nil
+		}
+		kubeconfig, err := cp.Seed.K0s.AdminKubeconfig(ctx)
+		if err != nil {
+			return nil, cp.Seed.At(err)
+		}
+		return kube.RekeyedKubeconfigs(e.options.AllKubeconfigs(), kubeconfig, isOurs)
+	}
+	return step.Step{
+		Skip: func(ctx context.Context) (string, error) {
+			if changed, err := find(ctx); err != nil || len(changed) > 0 {
+				return "", err
+			}
+			return "none has other keys", nil
+		},
+		Run: func(ctx context.Context) error {
+			changed, err := find(ctx)
+			for _, file := range slices.Sorted(maps.Keys(changed)) {
+				if err := kube.WriteKubeconfig(file, changed[file]); err != nil { // the cluster doesn't depend on it
+					cp.Report.Warn(fmt.Sprintf("writing %s: %v: get a new one with `kubectl ha kubeconfig -f FILE`", file, err))
+					continue
+				}
+				cp.Report.Host(file).Done("has the present keys")
+			}
+			return err
 		},
 	}
 }

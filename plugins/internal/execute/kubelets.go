@@ -19,11 +19,11 @@ func (e *Executor) onKubelets(on plan.On, run func(context.Context, *machine.Mac
 func (e *Executor) renewKubelets(a plan.RenewKubelets) step.Step {
 	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
 		node := a.Nodes[m.ID()]
-		credentials, err := e.cp.Seed.K0s.NodeCertificate(ctx, node)
+		ca, text, err := e.cp.Seed.Authority(ctx)
 		if err != nil {
-			return e.cp.Seed.At(err)
+			return err
 		}
-		if err = m.K0s.SetKubeletCredentials(ctx, credentials); err == nil {
+		if err = m.CertifyKubelet(ctx, ca, text, node); err == nil {
 			e.cp.Report.Host(m.Name()).Done("has a certificate for the Node " + node)
 		}
 		return err
@@ -38,10 +38,7 @@ func (e *Executor) restartKubelets(a plan.RestartKubelets) step.Step {
 				return err
 			}
 		}
-		if m.Entry.IsController() {
-			return m.K0s.RestartKubelet(ctx)
-		}
-		return m.RestartK0s(ctx) // k0s itself may have given up
+		return m.RestartKubelet(ctx)
 	})
 }
 

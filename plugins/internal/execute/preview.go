@@ -22,7 +22,7 @@ func (e *Executor) Preview(ctx context.Context, p plan.Plan) (*preview.Preview, 
 	v := &preview.Preview{
 		APIVersion: config.APIVersionLoadBalancer, Kind: preview.Kind, Cluster: e.cp.File.Cluster.Name,
 		FileSHA256: e.cp.File.SHA256, Changes: []preview.Change{}, Consequences: []preview.Consequence{},
-		CA: e.cp.State.CA(), Clients: p.ClientEffect(e.cp.State),
+		CA: e.cp.State.PresentCA(), Clients: p.ClientEffect(e.cp.State),
 	}
 	joining := p.Joining()
 	for _, stage := range p {
@@ -115,7 +115,7 @@ func (e *Executor) previewHosts(v *preview.Preview, action plan.Action, joining 
 			v.Append(preview.Repair, h.Name, drift.Change{Where: "k0s", Text: "start it, or finish its join"})
 		case plan.RenewKubelets:
 			v.Append(preview.Repair, h.Name, drift.Change{
-				Where: "kubelet", Text: "renew its expired certificate for the Node " + a.Nodes[h.ID],
+				Where: "kubelet", Text: "renew its certificate for the Node " + a.Nodes[h.ID],
 			})
 		case plan.RestartKubelets:
 			if h.In(a.Unregistered) {

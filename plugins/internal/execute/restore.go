@@ -103,7 +103,7 @@ func (e *Executor) unpackBackup(a plan.UnpackBackup) step.Step {
 				return err
 			}
 			e.cp.Report.Host(m.Name()).Update("unpacking the backup")
-			return m.At(m.K0s.StageRestore(ctx, r.binaries.pathOn(m.Machine), e.Backup.Reader(), text, a.Began))
+			return m.At(m.K0s.StageRestore(ctx, r.binaries.pathOn(m.Machine), e.Backup.Reader(), text, a.Keys, a.Began))
 		},
 		Undo: func(ctx context.Context) error {
 			_ = m.K0s.DropStaged(ctx) // the next run replaces it

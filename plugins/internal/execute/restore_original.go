@@ -10,6 +10,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/controlplane"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -71,5 +72,5 @@ func servedBy(ctx context.Context, file *backup.File, from machine.Conn, address
 	if err != nil {
 		return false, fmt.Errorf("connecting to %s: %w", address, err)
 	}
-	return machine.SignedBy(certificate, file.CA), nil
+	return machine.SignedBy(certificate, pki.Bundle(file.CA, file.Bundle)), nil
 }

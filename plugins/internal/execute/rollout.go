@@ -5,6 +5,7 @@ import (
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/observe"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rollout"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/update"
 )
@@ -42,7 +43,11 @@ func (e *Executor) observeForGoal(ctx context.Context) error {
 	case plan.Apply:
 		e.found.drift = update.Compare(ctx, e.cp, goal, e.observer.Installed)
 	case plan.Restart:
-		e.cp.State.Admins = e.options.Admins(e.cp.State.CA())
+		e.cp.State.Admins = e.options.Admins(e.cp.State.PresentCA())
+	case plan.FinishRotation, plan.AbortRotation:
+		if k, err := e.cp.API(ctx); err == nil { // otherwise, the plan says what's wrong
+			observe.AddKeyUsers(ctx, k, e.cp.State.Objects, e.cp.State.Rotation())
+		}
 	case plan.StartMaintenance, plan.EndMaintenance:
 		e.observer.AddServers(ctx)
 	case plan.Reboot:

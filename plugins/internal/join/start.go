@@ -77,7 +77,13 @@ func awaitReady(ctx context.Context, cp *controlplane.Scope, m *controlplane.Con
 // install writes the host's k0s.yaml and installs the k0s service. It can also finish an interrupted installation.
 func install(ctx context.Context, cp *controlplane.Scope, m *controlplane.Controller, tokenFile string,
 	flags []string) error {
-	if err := m.WriteConfig(ctx, k0sconfig.ForNew(cp, m)); err != nil {
+	object := k0sconfig.ForNew(cp, m)
+	if cp.State.HasRotated() {
+		if err := m.InheritKeys(ctx, cp.Seed, object); err != nil {
+			return err
+		}
+	}
+	if err := m.WriteConfig(ctx, object); err != nil {
 		return err
 	}
 	return m.InstallService(ctx, tokenFile, flags...)

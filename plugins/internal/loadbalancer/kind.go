@@ -49,10 +49,11 @@ func outcome(row health.Row) (string, error) { return row.Summary, row.Err() }
 
 type action = func(context.Context) error
 
-// FindCertificates finds out whether HAProxy's client certificates are from this cluster.
-func (lb *LoadBalancer) FindCertificates(id health.Identity) {
+// FindCertificates finds out whether HAProxy's client certificates work in this cluster, and are from its present CA.
+func (lb *LoadBalancer) FindCertificates(s *health.Snapshot) {
 	for _, h := range lb.Hosts {
-		h.checkCertificate(id.HasCA)
+		h.checkCertificate(s.Accepts)
+		h.renew = h.renew || h.certified && !s.SignsWith(h.issuer)
 	}
 }
 

@@ -100,14 +100,15 @@ type Machine struct {
 	hooksPending bool    // see health.Unfinished
 }
 
-// kubelet is what the kubeconfig of a kubelet says. It's zero if the kubelet hasn't joined. For a controller, only the
-// certificate is known.
+// kubelet is what the kubeconfig of a kubelet says. It's zero if the kubelet hasn't joined. For a controller, the
+// server is unknown.
 type kubelet struct {
 	server      string               // URL of the API
 	ca          string               // fingerprint of the CA that it trusts
 	certificate kube.NodeCertificate // signed by that CA
 
 	lostCertificate bool // its file is missing or damaged
+	otherIssuer     bool // it's from another CA
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

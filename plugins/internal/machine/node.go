@@ -10,11 +10,13 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 )
 
 // A worker can lie twice: its host can report any hostname, address and machine ID, and so can its Node. Only the
@@ -28,6 +30,7 @@ func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
 	}
 	block, _ := pem.Decode(credentials)
 	m.kubelet.certificate, m.kubelet.lostCertificate = kube.CertifiedNode(credentials, ca), block == nil
+	m.kubelet.otherIssuer = block != nil && m.kubelet.certificate.Node == ""
 }
 
 // InspectKubelet reads the certificate of a controller's kubelet, if its service runs one. That's only needed for repairs,
@@ -39,7 +42,31 @@ func (m *Machine) InspectKubelet(ctx context.Context) {
 	kubeconfig, _ := m.K0s.KubeletKubeconfig(ctx)
 	if ca, err := kube.AuthorityOf(kubeconfig); err == nil {
 		m.readCertificate(ctx, kubeconfig, ca)
+		m.kubelet.ca, _ = kube.Fingerprint(ca) // empty if the kubelet hasn't joined
 	}
+}
+
+// KubeletCA returns the fingerprint of the CA that the host's kubelet trusts, or "".
+func (m *Machine) KubeletCA() string { return m.kubelet.ca }
+
+// Now returns the time on the host's clock.
+func (m *Machine) Now() time.Time { return time.Now().Add(m.Facts.ClockOffset) }
+
+// CertifyKubelet makes the kubelet trust a CA, and gives it certificates from that one. The text is the CA's certificate.
+// RestartKubelet has to follow. A controller only uses another CA once k0s has restarted.
+func (m *Machine) CertifyKubelet(ctx context.Context, ca pki.Authority, text []byte, node string) error {
+	if err := m.K0s.CertifyKubelet(ctx, ca, node, m.Now()); err != nil {
+		return err
+	}
+	return m.K0s.SetKubeletAuthority(ctx, text)
+}
+
+// RestartKubelet restarts the kubelet. Pods keep running, and so does the rest of a controller.
+func (m *Machine) RestartKubelet(ctx context.Context) error {
+	if m.Entry.IsController() {
+		return m.K0s.RestartKubelet(ctx)
+	}
+	return m.RestartK0s(ctx) // k0s itself may have given up
 }
 
 // KubeletName returns the name that the host's kubelet uses, according to the host itself.

@@ -22,6 +22,7 @@ func (m *Machine) Observed() health.Host {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
 		h.Unfinished.Hooks, h.Kubelet, h.LostCertificate = m.hooksPending, m.kubelet.certificate, m.kubelet.lostCertificate
+		h.OtherIssuer = m.kubelet.otherIssuer
 		if h.Kubelet.Node != "" && h.Kubelet.Node != m.KubeletName() {
 			h.Renamed = m.KubeletName()
 		}

@@ -23,7 +23,7 @@ import (
 func (o *Observer) Health(ctx context.Context) *health.Snapshot {
 	o.inspect(ctx)
 	o.state.Route = loadbalancer.FindRoute(ctx, o.withoutSeed(o.state))
-	o.Balancers.FindCertificates(o.state.Identity())
+	o.Balancers.FindCertificates(o.state)
 	cp := o.withoutSeed(o.state)
 	var d *drift.Drift
 	var unknown error
@@ -78,6 +78,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 	s := o.Controllers.Observe(ctx, func(ready *kube.Cluster) {
 		ask(func(limited context.Context) {
 			objects = Objects(limited, ready)
+			AddKeyUsers(limited, ready, objects, cp.State.Rotation())
 			probes = probeKubelets(ctx, cp, objects.Nodes)
 		})
 		ask(func(ctx context.Context) { pods, podsUnknown = ready.FailingSystemPods(ctx) })
@@ -101,7 +102,7 @@ func (o *Observer) observeAll(ctx context.Context, cp *controlplane.Scope) *heal
 
 	objects.FailingPods, objects.Unknown = pods, cmp.Or(objects.Unknown, machine.CauseOf(podsUnknown))
 	s.Endpoint.Detour = detour
-	s.Selection, s.Objects, s.Admins = o.Options.Selection(), objects, o.Options.Admins(s.CA())
+	s.Selection, s.Objects, s.Admins = o.Options.Selection(), objects, o.Options.Admins(s.PresentCA())
 	s.Address, s.Endpoint.Balancers, s.Endpoint.Reach = o.Options.Address(lb.Config), balancers, machine.CauseOf(reach)
 	for i, b := range balancers {
 		stopped := func(h *loadbalancer.HAProxyMachine) bool {

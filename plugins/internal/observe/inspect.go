@@ -103,7 +103,8 @@ func (o *Controllers) disownReused() {
 		isPeer := func(other *controller) bool {
 			known := slices.Concat(other.Config.SANs(), []string{other.found.ExternalAddress}, other.found.VirtualAddresses)
 			hasNone := m.found.ExternalAddress == "" && len(m.found.VirtualAddresses) == 0
-			return other.found.CA == m.found.CA && (hasNone || slices.ContainsFunc(known, uses))
+			sharesCA := other.found.CA == m.found.CA || slices.Contains(other.found.Keys.CAs, m.found.CA)
+			return sharesCA && (hasNone || slices.ContainsFunc(known, uses))
 		}
 		inFile := o.file.LoadBalancer.Address
 		isOurs := slices.ContainsFunc(staying, isPeer) || len(staying) == 0 && (inFile == "" || uses(inFile))
@@ -193,12 +194,13 @@ func (m *controller) identify(ctx context.Context) error {
 	err := askAll(ctx, m.readAddress,
 		func(ctx context.Context) (err error) { c.Config, err = m.ReadConfig(ctx); return err },
 		func(ctx context.Context) (err error) { c.CA, err = m.readCA(ctx); return err },
+		func(ctx context.Context) (err error) { c.Keys, err = m.K0s.Keys(ctx); return err },
 		func(ctx context.Context) (err error) { c.EtcdData, err = m.K0s.HasEtcdData(ctx); return err },
 		func(ctx context.Context) (err error) { hasToken, err = m.K0s.HasToken(ctx); return err },
 		func(ctx context.Context) error { m.InspectKubelet(ctx); return nil },
 		func(ctx context.Context) error { mayHaveCheckpoint = m.K0s.MayHaveCheckpoint(ctx); return nil })
-	if err == nil && mayHaveCheckpoint && c.CA != "" {
-		c.Unfinished.Checkpoint, err = m.K0s.Checkpoint(ctx, c.CA)
+	if c.Keys = c.Keys.For(c.CA); err == nil && mayHaveCheckpoint && c.CA != "" {
+		c.Unfinished.Checkpoint, err = m.K0s.Checkpoint(ctx, c.Keys.With(c.CA).CAs...)
 	}
 	if err != nil {
 		return err
@@ -207,7 +209,10 @@ func (m *controller) identify(ctx context.Context) error {
 		hasData, unknown := m.K0s.HasData(ctx)
 		c.Unused = unknown == nil && !hasData
 	}
-	c.Token = c.EtcdData && hasToken
+	if r := c.Keys.Rotation; r != nil && (r.Signs != c.CA || m.Config != nil && m.Overlaps != c.Keys.Overlaps()) {
+		c.Keys = c.Keys.Using(r.KeyUse, true) // someone has changed the files by hand
+	}
+	c.Token, c.KubeletCA = c.EtcdData && hasToken, m.KubeletCA()
 	c.PeerAddress, _ = ipaddr.Parse(m.Config.PeerAddress())
 	c.Configured, c.ExternalAddress = m.Config != nil, m.Config.ExternalAddress()
 	c.VirtualAddresses, c.Balances = m.Config.VirtualAddresses(), m.Config.CPLB()

@@ -7,9 +7,11 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
+	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/cli"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/machine"
@@ -55,4 +57,15 @@ func Objects(ctx context.Context, api *kube.Cluster) *health.Objects {
 	asking.Wait()
 	o.Unknown = machine.CauseOf(cmp.Or(errs...))
 	return o
+}
+
+// AddKeyUsers adds the objects that may depend on the keys of a rotation, which can be nil.
+func AddKeyUsers(ctx context.Context, api *kube.Cluster, o *health.Objects, r *k0s.Rotation) {
+	if r == nil || o.Unknown != nil {
+		return
+	}
+	var asking errgroup.Group
+	asking.Go(func() (err error) { o.OutdatedPods, err = api.OutdatedPods(ctx, r.New.CA); return err })
+	asking.Go(func() (err error) { o.TokenSecrets, err = api.TokenSecrets(ctx); return err })
+	o.Unknown = machine.CauseOf(asking.Wait())
 }

@@ -46,7 +46,7 @@ func (o *Observer) settle(ctx context.Context) error {
 		o.state.Route.WithoutKonnectivity = true
 	}
 	lb := o.routedBalancer()
-	lb.FindCertificates(o.state.Identity())
+	lb.FindCertificates(o.state)
 	lb.FindDown(ctx)
 	o.complete()
 	lb.FindSections(ctx, cp.ControllerAddresses())

@@ -59,7 +59,7 @@ func verifyController(ctx context.Context, m *machine.Machine, ca string) error 
 	found, _ := kube.Fingerprint(text)               // empty without a certificate
 	address, _ := netip.ParseAddr(m.Entry.Address()) // no host has the zero value
 	switch {
-	case found != "" && found != ca:
+	case found != "" && found != ca && !rotatesWith(ctx, m, ca):
 		return errors.New("this host and the kubeconfig belong to different clusters")
 	case found == "" || m.Facts.Services[k0s.WorkerService] == "active":
 		return errors.New("this host isn't a controller")
@@ -68,13 +68,22 @@ func verifyController(ctx context.Context, m *machine.Machine, ca string) error 
 	}
 	// Any host can claim all of the above, because the CA's certificate is public.
 	kubeconfig, err := m.K0s.AdminKubeconfig(ctx)
-	if err == nil && !kube.CertifiesAdmin(kubeconfig, ca) {
+	if err == nil && !kube.CertifiesAdmin(kubeconfig, found) {
 		err = errors.New("its admin.conf has no administrator's certificate from the cluster's CA")
 	}
 	if err != nil {
 		return fmt.Errorf("this host can't prove that it's a controller: %w", err)
 	}
 	return nil
+}
+
+// rotatesWith reports whether a host has the key of a CA, as one of the two in a rotation.
+func rotatesWith(ctx context.Context, m *machine.Machine, ca string) bool {
+	files, err := m.K0s.ReadRotation(ctx, new(k0s.Rotation))
+	return err == nil && slices.ContainsFunc([]string{"old/ca", "new/ca"}, func(name string) bool {
+		own, err := files.Authority(name)
+		return err == nil && own.Fingerprint() == ca
+	})
 }
 
 // copyAddress takes the control plane's address and ports from the verified controllers.
@@ -174,7 +183,10 @@ func (v *verification) serves(ctx context.Context, conn machine.Conn, block *hap
 	if block.Spec.CAFile != "" {
 		text, _ := conn.ReadFile(ctx, haproxy.DefaultCAFile) // without the file, there's no fingerprint
 		fingerprint, err := kube.Fingerprint(text)
-		return err == nil && fingerprint == v.ca
+		return err == nil && (fingerprint == v.ca || slices.ContainsFunc(controllers, func(m *foundController) bool {
+			keys, _ := m.K0s.Keys(ctx) // zero if it's unreadable
+			return slices.Contains(keys.CAs, fingerprint)
+		}))
 	}
 	return slices.ContainsFunc(block.Slots, func(slot haproxy.Slot) bool {
 		return slices.ContainsFunc(controllers, func(m *foundController) bool { return m.Address == slot.Address })

@@ -128,6 +128,17 @@ func AwaitNode(ctx context.Context, cp *controlplane.Scope, m *machine.Machine, 
 	})
 }
 
+// AwaitOwnNode makes the restart of a controller wait for its Node, too, if it has one.
+func (r *Rollout) AwaitOwnNode(cp *controlplane.Scope, m *controlplane.Controller) {
+	before := m.OwnNode(cp.State.Objects.Nodes)
+	if before == nil {
+		return
+	}
+	r.Host.Await = append(r.Host.Await, step.Step{Title: "waiting for its Node", Run: func(ctx context.Context) error {
+		return AwaitNode(ctx, cp, m.Machine, before.Name, func(n kube.Node) bool { return n.Ready || !before.Ready })
+	}})
+}
+
 // newerThan returns a function that reports whether a heartbeat was sent after a restart. The host's clock may have
 // been set back since the inspection, so a heartbeat is also new if it differs from the first one that the function has
 // seen.

@@ -8,7 +8,6 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
-	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/drift"
@@ -100,13 +99,7 @@ func (r *Updater) RestartControllers(a plan.RestartControllers) step.Step {
 			}
 			restart := rollout.Restart(cp, m, r.lb.Pause(cp, m), step.Step{})
 			restart.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
-			if before := m.OwnNode(cp.State.Objects.Nodes); before != nil {
-				works := func(n kube.Node) bool { return n.Ready || !before.Ready }
-				restart.Host.Await = append(restart.Host.Await, step.Step{
-					Title: "waiting for its Node",
-					Run:   func(ctx context.Context) error { return rollout.AwaitNode(ctx, cp, m.Machine, before.Name, works) },
-				})
-			}
+			restart.AwaitOwnNode(cp, m)
 			if err := renewCustom(ctx, m, restart); err != nil {
 				return err
 			}

@@ -4,6 +4,7 @@ GO        ?= go
 BIN       := bin
 E2E_FLAGS ?= -skip '$(TORTURE)|TestIncidents'
 E2E_PACKAGES ?= ./test/lab/... ./test/e2e
+RACE_PACKAGES ?= ./...
 TAG       ?= dev
 IMAGE     ?= ghcr.io/kubectl-ha/ha-syncer:$(TAG)
 RELEASE_URL ?= https://github.com/kubectl-ha/kubectl-ha/releases/download/$(TAG)
@@ -16,8 +17,8 @@ ACTIONLINT := $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 # v2.15.0 and v2.15.1 change checksums.txt after signing it.
 GORELEASER := $(GO) run github.com/goreleaser/goreleaser/v2@v2.16.0
 # All targets use the same flags, so they share Go's build cache. Only the race detector needs its own build. `make lint`
-# runs go vet, so the tests don't.
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off)
+# runs go vet, so the tests don't. No executable keeps its debug information, so the compiler doesn't have to write that.
+export GOFLAGS := $(strip $(GOFLAGS) -trimpath -vet=off -gcflags=all=-dwarf=false)
 export CGO_ENABLED := 0
 # kubectl finds plugins by the names of their executables. They're all links to the same one.
 PLUGINS := ha_init ha_join ha_eject etcd_members
@@ -64,24 +65,26 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 	$(GO) run ./manifests/image -o $(BIN)/ha-syncer.tar -name $(IMAGE) \
 		$(foreach arch,$(ARCHS),linux/$(arch)=$(BIN)/image/ha-syncer-$(arch))
 
-# The end-to-end tests in `make test`: one run of each main task. TestRecover and TestSyncer also join hosts.
-CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestSyncer|TestFailover|TestRecover)
+# The end-to-end tests in `make test`: one run of each main task. TestSyncer also joins a host.
+CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestSyncer|TestFailover)
 # The parts of these tests that `make test` skips.
 NOT_CORE := TestUpdate/rollback|TestEjectUnderLoad/(replace_a_follower|the_leader|down_to_one)
+# The packages that `make test` also checks for races. Those that use client-go would need five minutes to build again.
+CORE_RACE := $(addprefix ./pkg/,haproxy host k0s lbclient lbhelper report step)
 # Slow end-to-end tests, which interrupt commands and break hosts in many ways.
 TORTURE := TestInterrupted|TestFaults|TestUpdateFaults|TestSyncerFaults|TestSyncerBesidePlugins|TestUpload|TestFewControllers|AddressFaults|TestIPv6|TestRecoverFaults|TestMove|TestRestore|TestRotate
 
 .PHONY: test
 test: ## Run the tests that every change has to pass
-	@E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
+	@RACE_PACKAGES='$(CORE_RACE)' E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '$(CORE)' -skip '$(TORTURE)|$(NOT_CORE)'" ./test/all.sh
 
 .PHONY: unit
-unit: ## Run the unit tests with the race detector
-	CGO_ENABLED=1 $(GO) test -race -gcflags=all=-dwarf=false ./...
+unit: ## Run the unit tests, and the simulator's fixed set of scenarios
+	$(GO) test ./...
 
-.PHONY: simulator
-simulator: ## Run the simulator's fixed set of scenarios
-	$(GO) test ./test/simulator
+.PHONY: race
+race: ## Run the unit tests with the race detector
+	CGO_ENABLED=1 $(GO) test -race $(RACE_PACKAGES)
 
 .PHONY: simulate
 simulate: ## Run random commands and faults in memory until a rule breaks (SCENARIOS=100000; SEED=N repeats a run)

@@ -23,15 +23,17 @@ run() { # PRIORITY TARGET...
     return $failed
 }
 
-# The end-to-end tests need the lab's images. The first time, these take minutes to build, so start right away.
-go run ./test/lab/labctl image >"$logs/lab-image.log" 2>&1 &
+# These tests mostly wait, so start right away. They also build the lab's images, which the end-to-end tests need.
+run 0 haproxy &
+waiting=$!
 # Later builds reuse these packages, also the stand-in's. Builds that run at the same time would each compile them.
 # With less garbage collection, the compiler is faster. The end-to-end tests keep the default, because they measure memory.
 GOGC=300 run 0 build || exit 1
 # TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
-GOGC=300 run 10 image unit simulator haproxy standin alerts &
+GOGC=300 run 10 image unit race alerts &
 others=$!
 run 0 e2e
 failed=$?
 wait "$others" || failed=1
+wait "$waiting" || failed=1
 exit $failed

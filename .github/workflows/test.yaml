@@ -21,6 +21,8 @@ jobs:
         run: go run ./test/lab/labctl k0s | grep -v stand-in # fails if only the stand-in is available
       - run: make test
         if: ${{ !cancelled() }}
+      - run: make race standin
+        if: ${{ !cancelled() }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()
         with:

@@ -56,8 +56,9 @@ func runGo(ctx context.Context, lock string, log io.Writer, args ...string) erro
 	defer unlock()
 	command := exec.CommandContext(ctx, "go", args...)
 	command.Dir = filepath.Join(filepath.Dir(file), "test", "lab", "k0s")
-	// The caller's flags and workspace aren't for this module. Builds without cgo share compiled packages.
-	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "PWD="+command.Dir)
+	// The caller's flags and workspace aren't for this module. With these, it shares compiled packages with the Makefile.
+	command.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath -gcflags=all=-dwarf=false", "GOWORK=off",
+		"PWD="+command.Dir)
 	command.Stdout, command.Stderr = log, log
 	return command.Run()
 }

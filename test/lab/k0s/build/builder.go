@@ -53,7 +53,7 @@ func (b *builder) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	everything := stampOf(environment, linkFlags(), versions, code)
+	everything := stampOf(environment, compileFlags, linkFlags(), versions, code)
 	if fresh(b.result(), everything) {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (b *builder) run(ctx context.Context) error {
 	for _, c := range components() {
 		path := filepath.Join(folder, c.name)
 		paths = append(paths, path)
-		if err := b.build(ctx, path, c.pkg, stampOf(environment, linkFlags(), versions, c.pkg)); err != nil {
+		if err := b.build(ctx, path, c.pkg, stampOf(environment, compileFlags, linkFlags(), versions, c.pkg)); err != nil {
 			return err
 		}
 	}

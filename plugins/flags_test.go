@@ -34,7 +34,7 @@ func walk(visit func(command *cobra.Command, args []string)) {
 // walkConnecting is like walk, without the commands that connect to nothing or need a subcommand.
 func walkConnecting(visit func(command *cobra.Command, args []string)) {
 	walk(func(command *cobra.Command, args []string) {
-		if !slices.Contains([]string{"script", "validate", "maintenance"}, command.Name()) {
+		if !slices.Contains([]string{"script", "validate", "maintenance", "rotate"}, command.Name()) {
 			visit(command, args)
 		}
 	})

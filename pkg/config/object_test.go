@@ -226,3 +226,15 @@ func TestEtcdQuota(t *testing.T) {
 		}
 	}
 }
+
+func TestTextsCanBeAddedAndRemovedWithoutATrace(t *testing.T) {
+	const api, etcd = "spec.api.extraArgs.a", "spec.storage.etcd.extraArgs.b"
+	original := parseObject(t, "spec: {api: {extraArgs: {own: x}}}")
+	added := original.WithTexts(map[string]string{api: "1", etcd: "2"})
+	if added.Text(api) != "1" || added.Text(etcd) != "2" {
+		t.Errorf("got %v", added)
+	}
+	if got := added.WithTexts(map[string]string{api: "", etcd: ""}); !reflect.DeepEqual(got, original) {
+		t.Errorf("got %v, want %v", got, original)
+	}
+}

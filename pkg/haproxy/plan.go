@@ -318,7 +318,7 @@ func (p *planner) reloadReason() (string, error) {
 	case !cur.Running:
 		return "it isn't running", nil
 	case cur.Unconfirmed:
-		return "an earlier reload may have failed", nil
+		return "its certificate is new, or an earlier reload may have failed", nil
 	case !cur.Loaded():
 		return "it hasn't loaded its configuration yet", nil
 	case p.full():

@@ -182,7 +182,7 @@ func TestPlanReloadsOnlyIfNecessary(t *testing.T) {
 		{"a different number of slots loaded", func(_ *testing.T, w *world) {
 			w.runtime.Servers = slices.DeleteFunc(w.runtime.Servers, func(s ServerState) bool { return s.ID == 4 })
 		}, hosts(1, 2), "hasn't loaded"},
-		{"unconfirmed", func(_ *testing.T, w *world) { w.unconfirmed = true }, hosts(1, 2), "an earlier reload may have failed"},
+		{"unconfirmed", func(_ *testing.T, w *world) { w.unconfirmed = true }, hosts(1, 2), "its certificate is new, or an earlier reload may have failed"},
 		{"no slot is left", nil, hosts(1, 2, 3, 4, 5), "no spare server"},
 		{"no slot is left for a replacement", func(_ *testing.T, w *world) { w.set(host(8, true), Ready); w.set(host(9, true), Ready) },
 			hosts(1, 2, 3), "no spare server"},

@@ -51,7 +51,8 @@ func (s *Snapshot) NodeRival(w Worker) string {
 	d, name := &diagnosis{Snapshot: s}, cmp.Or(w.Kubelet.Node, w.Node)
 	isTarget := func(a netip.Addr) bool { return ipaddr.Same(w.Target, a.String()) }
 	for _, other := range s.Workers {
-		if other.ID != w.ID && (other.CA == "" || s.Identity().HasCA(other.CA)) && (other.Kubelet.Node == name || other.Node == name) {
+		isOurs := other.CA == "" || other.CA == w.CA || s.Identity().HasCA(other.CA)
+		if other.ID != w.ID && isOurs && (other.Kubelet.Node == name || other.Node == name) {
 			return other.Target
 		}
 	}

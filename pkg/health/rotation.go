@@ -183,6 +183,9 @@ func (d *diagnosis) hasSwitched(r *k0s.Rotation) bool {
 
 func (d *diagnosis) overlap(o Outdated) Finding {
 	f := finding(Rotation, Warning, "", "the old keys still work, because their rotation hasn't finished")
+	if d.Selection.File == "" { // the ConfigMap lists no workers
+		o.Unlisted = nil
+	}
 	finish := []string{"finish"}
 	if len(o.Pods) > 0 {
 		finish = append(finish, "--restart-workloads")

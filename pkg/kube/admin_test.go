@@ -80,3 +80,39 @@ func TestOnlyTheAdminIsRenewed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyOurClusterAndItsAdminGetNewKeys(t *testing.T) {
+	const admin = "kubernetes-admin"
+	oldCA, issueOld := newIssuer(t)
+	newCA, issueNew := newIssuer(t)
+	config := func(ca []byte, users map[string]*clientcmdapi.AuthInfo) *clientcmdapi.Config {
+		c := clientcmdapi.NewConfig()
+		c.AuthInfos, c.CurrentContext = users, "ours"
+		for name := range users {
+			c.Clusters[name] = &clientcmdapi.Cluster{Server: "https://lb", CertificateAuthorityData: ca}
+			c.Contexts[name] = &clientcmdapi.Context{Cluster: name, AuthInfo: name}
+		}
+		return c
+	}
+	before := config(oldCA, map[string]*clientcmdapi.AuthInfo{
+		"ours": issueOld(admin, 1), "anna": issueOld("anna", 1), "copy": issueOld(admin, 1),
+	})
+	before.Clusters["copy"].Server = "https://copy"
+	file := filepath.Join(t.TempDir(), "config")
+	if err := WriteKubeconfig(file, before); err != nil {
+		t.Fatal(err)
+	}
+	offered, _ := clientcmd.Write(*config(newCA, map[string]*clientcmdapi.AuthInfo{"ours": issueNew(admin, 1)}))
+	changed, err := RekeyedKubeconfigs([]string{file}, offered, func(_, server string) bool { return server == "https://lb" })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string][2]bool{"ours": {true, true}, "anna": {true, false}, "copy": {false, false}} {
+		if got := [2]bool{
+			bytes.Equal(changed[file].Clusters[name].CertificateAuthorityData, newCA),
+			!bytes.Equal(changed[file].AuthInfos[name].ClientKeyData, before.AuthInfos[name].ClientKeyData),
+		}; got != want {
+			t.Errorf("%s has the new CA and new credentials: got %v, want %v", name, got, want)
+		}
+	}
+}

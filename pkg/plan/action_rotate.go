@@ -70,22 +70,27 @@ func (a KeyChange) describe(id, title string) Description {
 	return a.Restarting.describe(id, title, a.consequences()...)
 }
 
-func (a KeyChange) effect(p prediction) {
+func (a KeyChange) effect(p prediction) { a.apply(p, false) }
+
+func (a KeyChange) apply(p prediction, pending bool) {
 	p.eachController(a.Hosts, func(c *controller) {
-		if c.CA, c.Keys = a.Uses[c.ID].Signs, c.Keys.Using(a.Uses[c.ID], false); c.KubeletCA != "" {
+		if c.CA, c.Keys = a.Uses[c.ID].Signs, c.Keys.Using(a.Uses[c.ID], pending); c.KubeletCA != "" {
 			c.KubeletCA = c.CA
 		}
 		p.restart(c)
 	})
 }
 
-// ReviveKeys finishes an interrupted change of keys on controllers that don't work. It doesn't check the others.
+// ReviveKeys starts controllers that don't work after an interrupted change of keys. It doesn't check the others, and sends
+// no traffic to them. So ResumeKeys has to follow.
 type ReviveKeys struct{ KeyChange }
 
 // Describe implements Action.
 func (a ReviveKeys) Describe() Description {
 	return a.describe("revive-keys", "Start the stopped controllers")
 }
+
+func (a ReviveKeys) effect(p prediction) { a.apply(p, true) }
 
 // ResumeKeys finishes an interrupted change of keys on controllers that work.
 type ResumeKeys struct{ KeyChange }

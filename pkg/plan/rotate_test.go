@@ -49,7 +49,7 @@ func TestStartRotation(t *testing.T) {
 				d.cp(n).Keys = d.cp(n).Keys.Using(k0s.KeyUse{Signs: d.Rotation().New.CA, Trust: k0s.TrustsBoth}, true)
 				d.stop(n)
 			}
-		}, "revive-keys(cp2 cp3)", "switch-keys(cp1)"),
+		}, "revive-keys(cp2 cp3)", "resume-keys(cp2 cp3)", "switch-keys(cp1)"),
 		"a controller has joined by hand": rotated(func(d draft) { d.cp(3).Keys = k0s.Keys{} },
 			"copy-keys(cp3)", "trust-keys(cp3)", "!switch-keys"),
 		"finish has begun": rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),
@@ -83,7 +83,7 @@ func TestFinishRotation(t *testing.T) {
 func TestAbortRotation(t *testing.T) {
 	goalCases{
 		"no rotation":       withDrift(nil, "nothing"),
-		"before a restart":  rotatedTo("create-keys", nil, "delete-keys", "!-keys(cp2 cp3 cp1)"),
+		"before a restart":  rotatedTo("create-keys", nil, "delete-keys", "!drop-keys", "!trust-keys"),
 		"before the switch": rotatedTo("trust-keys", nil, "drop-keys(cp2 cp3 cp1)", "!switch-"),
 		"after start":       rotated(nil, "switch-keys", "switch-kubelets(w1)", "drop-keys", "!delete-join-tokens"),
 		"finish has begun":  rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),

@@ -173,7 +173,7 @@ func (o *finishOptions) addFlags(flags *pflag.FlagSet) {
 	flags.BoolVar(&o.goal.RestartWorkloads, "restart-workloads", false,
 		"evict the pods that started before the new CA was published, within their PodDisruptionBudgets")
 	flags.BoolVar(&o.goal.DeleteEmptyDirData, "delete-emptydir-data", false,
-		"with --restart-workloads, also evict pods that lose the data in an emptyDir")
+		"also delete pods with data in emptyDir volumes")
 	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false,
 		"continue even if pods, tokens or hosts may still need the old keys")
 }

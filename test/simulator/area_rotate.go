@@ -131,7 +131,7 @@ func (r *run) executeRotation(action plan.Action) error {
 	case plan.CopyKeys:
 		return begin(r.state.Rotation())
 	case plan.ReviveKeys:
-		return inTurn(hosts, func(h *host) error { return r.reviveKeys(h, a.Uses[h.name]) })
+		return inTurn(hosts, func(h *host) error { return r.replaceKeys(h, a.Uses[h.name], r.checkOthersIfVoting) })
 	case interface{ Change() plan.KeyChange }:
 		return inTurn(hosts, func(h *host) error { return r.changeKeys(h, a.Change().Uses[h.name]) })
 	case plan.MarkKubelets:
@@ -186,27 +186,31 @@ func (r *run) checkStop(h *host) {
 	r.elect()
 }
 
-func (r *run) confirmKeys(h *host, use k0s.KeyUse) error {
-	return r.change(h, "confirm the keys", func() { h.keys.record = h.keys.record.Using(use, false) })
+func (r *run) recordKeys(h *host, pending bool) error {
+	return r.change(h, "record the progress of the keys", func() {
+		if rotation := h.keys.record.Rotation; rotation != nil {
+			h.keys.record = h.keys.record.Using(rotation.KeyUse, pending)
+		}
+	})
 }
 
 // changeKeys has no rollback. Only a fault can make it fail, and then the next run continues.
 func (r *run) changeKeys(h *host, use k0s.KeyUse) error {
-	if err := r.checkOthers(h); err != nil {
+	if err := inOrder(func() error { return r.checkOthers(h) }, func() error { return r.recordKeys(h, true) }); err != nil {
 		return err
 	}
 	resume, err := r.drain(h)
 	if r.handOver(h); err == nil {
 		err = inOrder(func() error { return r.replaceKeys(h, use, r.checkOthers) }, func() error { return r.awaitReady(h) })
 	}
-	if err != nil && r.calm && h.keys.record.Rotation.Pending {
+	if err != nil && r.calm && h.keys.record.Rotation.KeyUse == use {
 		r.fail(keepsQuorum, "%s doesn't work with its next keys", h)
 	}
 	if err := errors.Join(err, resume()); err != nil {
 		return err
 	}
 	r.checkKubeletsWork(h)
-	return r.confirmKeys(h, use)
+	return r.recordKeys(h, false)
 }
 
 // checkKubeletsWork checks that a controller doesn't lock out a kubelet that the run could have changed.
@@ -223,10 +227,6 @@ func (r *run) checkKubeletsWork(api *host) {
 			r.fail(showsRisks, "%s no longer accepts the kubelet of %s", api, h)
 		}
 	}
-}
-
-func (r *run) reviveKeys(h *host, use k0s.KeyUse) error {
-	return inOrder(func() error { return r.replaceKeys(h, use, r.checkOthersIfVoting) }, func() error { return r.confirmKeys(h, use) })
 }
 
 func (r *run) markKubelet(h *host, awaits bool) error {

@@ -120,40 +120,46 @@ func readFiles(ctx context.Context, cp *controlplane.Scope) (k0s.Files, error) {
 	return nil, errors.New("no controller in the cluster file has the keys of the rotation: see `kubectl ha status -f FILE`")
 }
 
-// ChangeKeys carries out the actions with a plan.KeyChange, except for plan.ReviveKeys.
+// ChangeKeys carries out the actions with a plan.KeyChange, except for plan.ReviveKeys. A controller's record is pending
+// from before its drain until it receives traffic again, so the next run can finish its restart.
 func ChangeKeys(cp *controlplane.Scope, lb *loadbalancer.LoadBalancer, gate rollout.Gate, a plan.KeyChange) step.Step {
-	return inTurn(cp, a, func(ctx context.Context, m *controlplane.Controller) (*rollout.Rollout, error) {
-		r := rollout.Restart(cp, m, lb.Pause(cp, m), step.Step{})
-		r.Change.Prepare = []step.Step{{Run: m.CheckCanStart}}
-		r.AwaitOwnNode(cp, m)
-		return r, gate.AwaitCheck(ctx, cp, m.Name())
+	return inTurn(cp, a, func(ctx context.Context, c *change) (*rollout.Rollout, error) {
+		r := rollout.Restart(cp, c.Controller, lb.Pause(cp, c.Controller), step.Step{})
+		r.Change.Prepare = []step.Step{{Run: c.CheckCanStart}, {
+			Run:  func(ctx context.Context) error { return c.record(ctx, true) },
+			Undo: func(ctx context.Context) error { return c.record(ctx, false) },
+		}}
+		r.AwaitOwnNode(cp, c.Controller)
+		return r, gate.AwaitCheck(ctx, cp, c.Name())
 	})
 }
 
 // ReviveKeys carries out plan.ReviveKeys. The action that follows waits for the controllers, which may need each other.
 func ReviveKeys(cp *controlplane.Scope, a plan.ReviveKeys) step.Step {
-	return inTurn(cp, a.KeyChange, func(_ context.Context, m *controlplane.Controller) (*rollout.Rollout, error) {
-		r := rollout.RestartFailed(cp, m, step.Step{})
+	return inTurn(cp, a.KeyChange, func(_ context.Context, c *change) (*rollout.Rollout, error) {
+		r := rollout.RestartFailed(cp, c.Controller, step.Step{})
 		r.Host.Await = nil
 		return r, nil
 	})
 }
 
-func inTurn(cp *controlplane.Scope, a plan.KeyChange,
-	restart func(context.Context, *controlplane.Controller) (*rollout.Rollout, error)) step.Step {
+func inTurn(cp *controlplane.Scope, a plan.KeyChange, restart func(context.Context, *change) (*rollout.Rollout, error)) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		for _, m := range cp.FindAll(a.Hosts) {
-			r, err := restart(ctx, m)
-			if err != nil {
-				return err
-			}
 			before, err := m.K0s.Keys(ctx) // an earlier action may have written the record
 			if err != nil || before.Rotation == nil {
 				return m.At(errors.Join(errors.New("reading the record of the rotation"), err))
 			}
-			c := change{Controller: m, before: before, wanted: a.Uses[m.ID()]}
-			if c.addTo(&r.Change); cp.Observed(m).Keys.Rotation != nil && cp.Observed(m).Keys.Rotation.Pending {
-				r.Change.Interrupted, r.Change.Write.Undo = true, nil // the previous use is unknown
+			c := &change{Controller: m, before: before, current: before.Rotation.KeyUse}
+			r, err := restart(ctx, c)
+			if err != nil {
+				return err
+			}
+			r.Change.Offline = step.Step{
+				Title: "changing its keys", Run: func(ctx context.Context) error { return c.use(ctx, a.Uses[m.ID()]) },
+			}
+			if r.Change.Interrupted = before.Rotation.Pending; !r.Change.Interrupted { // otherwise, the previous use is unknown
+				r.Change.Write.Undo = c.undo
 			}
 			if err := r.Run(ctx, cp.Report); err != nil {
 				return err
@@ -164,43 +170,34 @@ func inTurn(cp *controlplane.Scope, a plan.KeyChange,
 	}}
 }
 
-// change is the change of one controller's keys. Its record is written first, so the next run can finish it.
+// change is the change of one controller's keys.
 type change struct {
 	*controlplane.Controller
 	before  k0s.Keys
-	wanted  k0s.KeyUse
-	current *k0s.KeyUse // nil until the record has been changed
+	current k0s.KeyUse
 }
 
-func (c *change) addTo(steps *rollout.Change) {
-	steps.Prepare = append(steps.Prepare, step.Step{Run: func(context.Context) error { return nil }, Undo: c.confirm})
-	steps.Offline = step.Step{Title: "changing its keys", Run: func(ctx context.Context) error { return c.use(ctx, c.wanted) }}
-	steps.Write.Undo = func(ctx context.Context) error {
-		if c.current == nil {
-			return nil
-		}
-		return c.use(ctx, c.before.Rotation.KeyUse)
-	}
+func (c *change) record(ctx context.Context, pending bool) error {
+	return c.At(c.K0s.WriteKeys(ctx, c.before.Using(c.current, pending)))
 }
 
+// use writes the record first, so the next run can finish the change. It leaves k0s stopped.
 func (c *change) use(ctx context.Context, use k0s.KeyUse) error {
-	keys := c.before.Using(use, true)
-	if err := c.K0s.WriteKeys(ctx, keys); err != nil {
-		return c.At(err)
+	c.current = use
+	if err := c.record(ctx, true); err != nil {
+		return err
 	}
-	c.current = &use
 	if err := c.Stop(ctx); err != nil {
 		return c.At(err)
 	}
-	return c.At(c.UseKeys(ctx, keys.Rotation, c.Config))
+	return c.At(c.UseKeys(ctx, c.before.Using(use, true).Rotation, c.Config))
 }
 
-// confirm records that k0s runs with the keys, and that the controller receives traffic again.
-func (c *change) confirm(ctx context.Context) error {
-	if c.current == nil {
+func (c *change) undo(ctx context.Context) error {
+	if c.current == c.before.Rotation.KeyUse {
 		return nil
 	}
-	return c.At(c.K0s.WriteKeys(ctx, c.before.Using(*c.current, false)))
+	return c.use(ctx, c.before.Rotation.KeyUse)
 }
 
 // DeleteKeys carries out plan.DeleteKeys. No files are deleted while a record still names them.

@@ -43,7 +43,7 @@ func (d *diagnosis) checkCommands() {
 func (d *diagnosis) checkLease() {
 	objects := d.objects()
 	if d.busy() || len(d.findings.With(Interrupted, JoinUnfinished, Maintenance)) > 0 ||
-		objects.Interrupted == "rotate" && (d.Rotation() != nil || d.RotationFinishes()) {
+		objects.Interrupted == "rotate" && d.rotates() {
 		return
 	}
 	if objects.Maintenance.Reboot.Unfinished(d.Taken) {

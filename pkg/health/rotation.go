@@ -63,14 +63,26 @@ func (s *Snapshot) Rotation() *k0s.Rotation {
 }
 
 // RotationFinishes reports whether it's too late to go back, because ha rotate finish has begun.
-func (s *Snapshot) RotationFinishes() bool {
-	return slices.ContainsFunc(s.keyHolders(), func(c Controller) bool { return unfinishedRotation(c) == "finish" })
+func (s *Snapshot) RotationFinishes() bool { return s.rotationAwaits("finish") }
+
+// RotationAborts reports whether ha rotate abort has begun to drop the new keys.
+func (s *Snapshot) RotationAborts() bool { return s.rotationAwaits("abort") }
+
+func (s *Snapshot) rotationAwaits(command string) bool {
+	return slices.ContainsFunc(s.keyHolders(), func(c Controller) bool { return unfinishedRotation(c) == command })
+}
+
+// rotates reports whether ha rotate has something left to do.
+func (s *Snapshot) rotates() bool {
+	return s.Rotation() != nil || s.RotationFinishes() || s.RotationAborts()
 }
 
 // unfinishedRotation returns the subcommand of ha rotate that continues from a controller's state.
 func unfinishedRotation(c Controller) string {
 	switch r := c.Keys.Rotation; {
-	case c.Keys.CleansUp, r != nil && r.KeyUse == k0s.KeyUse{Signs: r.New.CA, Trust: k0s.TrustEnded}:
+	case c.Keys.CleansUp != "":
+		return c.Keys.CleansUp
+	case r != nil && r.KeyUse == k0s.KeyUse{Signs: r.New.CA, Trust: k0s.TrustEnded}:
 		return "finish"
 	case r != nil && r.Trust == k0s.TrustEnded:
 		return "abort"
@@ -150,8 +162,8 @@ func (o Outdated) String() string {
 
 // rotationRows shows how far a rotation has come, and what's next.
 func (d *diagnosis) rotationRows() []Row {
-	r, holders := d.Rotation(), d.keyHolders()
-	if r == nil && !d.RotationFinishes() {
+	r := d.Rotation()
+	if !d.rotates() {
 		return nil
 	}
 	row := Row{ID: "keys", Title: "Keys"}
@@ -160,7 +172,7 @@ func (d *diagnosis) rotationRows() []Row {
 	switch {
 	case d.RotationFinishes():
 		row.Summary, f = "rotating; dropping the old keys", f.fix(rotate("To continue", "finish"))
-	case slices.ContainsFunc(holders, func(c Controller) bool { return unfinishedRotation(c) == "abort" }):
+	case d.RotationAborts():
 		row.Summary, f = "rotating; dropping the new keys", f.fix(rotate("To continue", "abort"))
 	case !d.hasSwitched(r):
 		row.Summary = "rotating; the old keys are still in use"

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
-
-	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
 
 // Keys is a controller's record of the cluster's keys. It's zero until the first rotation. The record is in the pki
@@ -18,8 +16,8 @@ type Keys struct {
 	CAs []string `json:"cas,omitempty"`
 	// Rotation is nil unless the host has the files of one.
 	Rotation *Rotation `json:"rotation,omitempty"`
-	// CleansUp says that a rotation has ended, and that its files and its last backup are left to do.
-	CleansUp bool `json:"cleansUp,omitempty"`
+	// CleansUp is "finish" or "abort" if that subcommand has ended a rotation, but has yet to delete its files and take a backup.
+	CleansUp string `json:"cleansUp,omitempty"`
 }
 
 // Rotation is the replacement of a cluster's keys, and how far it has come on one controller.
@@ -117,7 +115,7 @@ func (n *Instance) Keys(ctx context.Context) (Keys, error) {
 
 // WriteKeys replaces the host's record.
 func (n *Instance) WriteKeys(ctx context.Context, k Keys) error {
-	_, err := n.Conn.Output(ctx, shell.Script(shell.FileFunctions+`make_dir "$1" 0751`, n.PKI()), nil) // on a new host
+	err := n.makePKI(ctx)
 	if err == nil {
 		err = n.Conn.WriteFile(ctx, n.PKI(keysName), k.text(), 0o644)
 	}

@@ -89,7 +89,7 @@ func (n *Instance) checkAuthority(ctx context.Context, name string, old Files, w
 }
 
 func (n *Instance) readOldSet(ctx context.Context, wanted NewKeys) (Files, error) {
-	old, err := n.ReadPKI(ctx, setFiles()...)
+	old, err := n.ReadSet(ctx)
 	if err == nil && wanted.EncryptionConfig != "" {
 		old[encryptionName], err = n.Conn.ReadFile(ctx, wanted.EncryptionConfig)
 	}

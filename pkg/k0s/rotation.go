@@ -1,6 +1,7 @@
 package k0s
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -68,6 +69,15 @@ func (f Files) EncryptionConfig(r *Rotation, use KeyUse) ([]byte, error) {
 	return encryption.Combine(own, f.Set(r, r.Other(use.Signs).CA)[encryptionName])
 }
 
+// HasEncryptionConfig reports whether a text is the EncryptionConfiguration for any use of the keys.
+func (f Files) HasEncryptionConfig(r *Rotation, text []byte) bool {
+	uses := []KeyUse{{r.Old.CA, TrustsOwn}, {r.Old.CA, TrustsBoth}, {r.New.CA, TrustsBoth}, {r.New.CA, TrustEnded}}
+	return slices.ContainsFunc(uses, func(use KeyUse) bool {
+		own, err := f.EncryptionConfig(r, use)
+		return err == nil && bytes.Equal(own, text)
+	})
+}
+
 // authorities returns the common names of k0s's CAs, by the names of their files. With other names, k0s doesn't renew
 // all certificates (k0s v1.36.3, pkg/certificate).
 func authorities() map[string]string {
@@ -119,6 +129,9 @@ func (n *Instance) ReadPKI(ctx context.Context, names ...string) (Files, error) 
 	return n.readFiles(ctx, n.PKI(), names)
 }
 
+// ReadSet reads the keys that the host signs with.
+func (n *Instance) ReadSet(ctx context.Context) (Files, error) { return n.ReadPKI(ctx, setFiles()...) }
+
 func (n *Instance) readFiles(ctx context.Context, folder string, names []string) (Files, error) {
 	var mu sync.Mutex
 	var reading errgroup.Group
@@ -161,11 +174,23 @@ func (n *Instance) ReadRotation(ctx context.Context, r *Rotation) (Files, error)
 	return n.readFiles(ctx, n.PKI(rotationDir), names)
 }
 
+// makePKI creates k0s's folders on a new host.
+func (n *Instance) makePKI(ctx context.Context) error {
+	const script = shell.FileFunctions + `(make_dir "$1" 0751) && make_dir "$1/etcd" 0711`
+	if _, err := n.Conn.Output(ctx, shell.Script(script, n.PKI()), nil); err != nil {
+		return fmt.Errorf("creating %s: %w", n.PKI(), err)
+	}
+	return nil
+}
+
 // WriteRotation writes the files of a rotation. k0s doesn't use them yet.
 func (n *Instance) WriteRotation(ctx context.Context, files Files) error {
-	const script = shell.FileFunctions + `(make_dir "$1" 0751) && (make_dir "$1/etcd" 0711) && (make_dir "$2" 0751) &&
-	cd "$2" && chmod 0751 . && mkdir -p old/etcd new/etcd && chmod 0700 old new`
-	if _, err := n.Conn.Output(ctx, shell.Script(script, n.PKI(), n.PKI(rotationDir)), nil); err != nil {
+	if err := n.makePKI(ctx); err != nil {
+		return err
+	}
+	const script = shell.FileFunctions + `(make_dir "$1" 0751) && cd "$1" && chmod 0751 . && mkdir -p old/etcd new/etcd &&
+	chmod 0700 old new`
+	if _, err := n.Conn.Output(ctx, shell.Script(script, n.PKI(rotationDir)), nil); err != nil {
 		return fmt.Errorf("creating %s: %w", n.PKI(rotationDir), err)
 	}
 	return n.writeFiles(ctx, n.PKI(rotationDir), files)
@@ -196,16 +221,16 @@ func (n *Instance) CertifyServer(ctx context.Context, names []string) error {
 	return n.writeFiles(ctx, n.PKI(rotationDir), Files{"server.crt": pki.Bundle(certificate, files["cross.crt"])})
 }
 
-// UseSet makes k0s sign with a result of Files.Set. k0s has to be stopped, because it reads the files on demand.
+// UseSet makes k0s sign with a result of Files.Set or ReadSet. k0s has to be stopped, because it reads the files on demand.
 func (n *Instance) UseSet(ctx context.Context, set Files) error {
 	set = maps.Clone(set)
 	delete(set, encryptionName)
-	return errors.Join(n.writeFiles(ctx, n.PKI(), set), n.DeleteIssued(ctx))
+	return errors.Join(n.writeFiles(ctx, n.PKI(), set), n.deleteIssued(ctx))
 }
 
-// DeleteIssued deletes the certificates and keys that k0s creates again when it starts. By itself, it would keep those
+// deleteIssued deletes the certificates and keys that k0s creates again when it starts. By itself, it would keep those
 // from a custom CA that has been replaced.
-func (n *Instance) DeleteIssued(ctx context.Context) error {
+func (n *Instance) deleteIssued(ctx context.Context) error {
 	paths := []string{n.PKI("etcd/jwt.key"), n.PKI("etcd/jwt.pub")}
 	for _, files := range certificateFiles() {
 		if name, authority := files[0], files[1]; name != authority {

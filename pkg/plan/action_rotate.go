@@ -245,7 +245,10 @@ func (VerifyRevoked) Describe() Description {
 }
 
 // DeleteKeys deletes the files of the rotation, which include the retired keys.
-type DeleteKeys struct{ On }
+type DeleteKeys struct {
+	On
+	Command string // see k0s.Keys.CleansUp
+}
 
 // Describe implements Action.
 func (a DeleteKeys) Describe() Description {
@@ -253,7 +256,7 @@ func (a DeleteKeys) Describe() Description {
 }
 
 func (a DeleteKeys) effect(p prediction) {
-	keys := k0s.Keys{CleansUp: true}.With(p.Identity().CAs...)
+	keys := k0s.Keys{CleansUp: a.Command}.With(p.Identity().CAs...)
 	p.eachController(a.Hosts, func(c *controller) { c.Keys = keys })
 }
 
@@ -266,5 +269,5 @@ func (a BackUpAfterRotation) Describe() Description {
 }
 
 func (a BackUpAfterRotation) effect(p prediction) {
-	p.eachController(a.Hosts, func(c *controller) { c.Keys.CleansUp = false })
+	p.eachController(a.Hosts, func(c *controller) { c.Keys.CleansUp = "" })
 }

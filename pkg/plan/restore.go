@@ -34,6 +34,11 @@ func (b Backup) Identity(s *health.Snapshot) health.Identity {
 	return s.Identity().OfBackup(append([]string{b.CA}, b.Keys.CAs...)...)
 }
 
+// hasOtherKeys reports whether the restored cluster would sign with another CA, or accept one that's retired.
+func (b Backup) hasOtherKeys(s *health.Snapshot) bool {
+	return !s.SignsWith(b.CA) || b.Keys.Overlaps() && !s.Accepts(b.Keys.Rotation.Other(b.CA).CA)
+}
+
 // keys returns the record for the restored cluster. It keeps the CAs that the cluster has had since, because its other hosts
 // still have one of them.
 func (b Backup) keys(s *health.Snapshot) k0s.Keys {
@@ -104,9 +109,9 @@ func (g Restore) replaceData(s *health.Snapshot) Stage {
 		stage.refuse(g.checkUnlistedMembers(s)...)
 		stage.Checks = append(stage.Checks, HostsCanRejoin, WorkersUseOurServers)
 	}
-	if len(replaced) > 0 && !s.SignsWith(g.Backup.CA) {
+	if len(replaced) > 0 && g.Backup.hasOtherKeys(s) {
 		stage.warn("the backup has other keys than the cluster has now, and the restore brings them back. Anyone who has " +
-			"those keys gets access again, and kubeconfigs from the present ones stop working. To replace them afterwards, run `" +
+			"those keys gets access again, and present kubeconfigs may stop working. To replace the keys afterwards, run `" +
 			s.Selection.Suggest("kubectl ha rotate start") + "`")
 	}
 	stage.Checks = append(stage.Checks, SeedHasRoom)

@@ -78,8 +78,10 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	switch {
 	case r.isDecided():
 		return r.Stage
+	case r.keys == nil && s.RotationFinishes():
+		return r.end("finish")
 	case r.keys == nil:
-		return r.cleanUp()
+		return Stage{}
 	case slices.ContainsFunc(r.voters, signsOther(r.keys.New)):
 		return refuse(fmt.Errorf("some controllers still sign with the old keys: run `%s` first",
 			s.Selection.Suggest("kubectl ha rotate start")))
@@ -100,7 +102,7 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	r.warnOfOutdated(outdated)
 	r.addIf(len(restarted) > 0, RestartWorkloads{Pods: restarted})
 	r.dropOthers(r.keys.New, DeleteJoinTokens{})
-	return r.Stage
+	return r.end("finish")
 }
 
 // restarts reports whether the command evicts a pod. On a Node that's down, the pod would never end.
@@ -134,21 +136,21 @@ func (g AbortRotation) next(s *health.Snapshot) Stage {
 	switch {
 	case r.isDecided():
 		return r.Stage
-	case r.keys == nil:
-		return r.cleanUp()
 	case s.RotationFinishes():
 		return refuse(tooLate(s))
+	case r.keys == nil && s.RotationAborts():
+		return r.end("abort")
+	case r.keys == nil:
+		return Stage{}
 	case slices.ContainsFunc(r.voters, signsOther(r.keys.Old)) && (r.trustBoth() || r.switchControllers(r.keys.Old)):
 		return r.Stage
 	}
 	if r.switchClients(r.keys.Old); len(r.dueKubelets(r.keys.Old).Hosts) > 0 {
 		return r.Stage
 	}
-	outdated := s.Outdated(r.keys.Old)
-	outdated.Unlisted = nil // they've kept the old keys
-	r.warnOfOutdated(outdated)
+	r.warnOfOutdated(s.Outdated(r.keys.Old))
 	r.dropOthers(r.keys.Old)
-	return r.Stage
+	return r.end("abort")
 }
 
 func tooLate(s *health.Snapshot) error {
@@ -269,7 +271,7 @@ func (r *rotation) warnOfOutdated(o health.Outdated) {
 	}
 }
 
-// dropOthers ends the rotation. Some more actions can run once nothing accepts the other keys.
+// dropOthers makes the cluster refuse the other set. Some more actions can run once it does.
 func (r *rotation) dropOthers(kept k0s.KeySet, more ...Action) {
 	due := filter(r.voters, func(c controller) bool { return c.Keys.Overlaps() })
 	r.addIf(r.keys.Encrypts && len(due) > 0, EncryptAgain{})
@@ -280,19 +282,11 @@ func (r *rotation) dropOthers(kept k0s.KeySet, more ...Action) {
 	)
 	r.add(more...)
 	r.add(VerifyCluster{}, VerifyKubelets{}, VerifyRevoked{Kept: kept.CA})
-	r.end()
 }
 
-// cleanUp is for a cluster whose keys are no longer being replaced. The stage is empty unless a command was interrupted.
-func (r *rotation) cleanUp() Stage {
-	if !r.s.RotationFinishes() {
-		return Stage{}
-	}
-	r.end()
-	return r.Stage
-}
-
-func (r *rotation) end() {
-	r.add(DeleteKeys{on(r.voters)}, BackUpAfterRotation{on(r.voters)})
+// end is the last part of the subcommand finish or abort.
+func (r *rotation) end(command string) Stage {
+	r.add(DeleteKeys{on(r.voters), command}, BackUpAfterRotation{on(r.voters)})
 	r.Last = true
+	return r.Stage
 }

@@ -85,8 +85,12 @@ func TestAbortRotation(t *testing.T) {
 		"no rotation":       withDrift(nil, "nothing"),
 		"before a restart":  rotatedTo("create-keys", nil, "delete-keys", "!drop-keys", "!trust-keys"),
 		"before the switch": rotatedTo("trust-keys", nil, "drop-keys(cp2 cp3 cp1)", "!switch-"),
-		"after start":       rotated(nil, "switch-keys", "switch-kubelets(w1)", "drop-keys", "!delete-join-tokens"),
-		"finish has begun":  rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),
+		"interrupted while it deleted the keys": rotated(func(d draft) {
+			d.runUntil(AbortRotation{}, "drop-keys")
+			d.cp(1).Keys = k0s.Keys{CleansUp: "abort"}.With(d.cp(1).Keys.CAs...)
+		}, "delete-keys", "!drop-keys"),
+		"after start":      rotated(nil, "switch-keys", "switch-kubelets(w1)", "drop-keys", "!delete-join-tokens"),
+		"finish has begun": rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),
 	}.run(t, AbortRotation{})
 }
 

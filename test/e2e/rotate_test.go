@@ -117,12 +117,9 @@ END`)
 	s.sh(joiner, "k0s kubectl get secret precious && ! grep leaked /etc/k0s/encryption.yaml && ! k0s token list | grep controller")
 
 	for _, backup := range []string{"during.tar.gz", "before.tar.gz"} {
-		r := s.ha(haRecover, 0, "--from-backup", s.path(backup), replaceLab)
+		s.says(s.ha(haRecover, 0, "--from-backup", s.path(backup), replaceLab), "brings them back")
 		s.sh(joiner, "k0s kubectl get secret precious")
-		old.check(true)
-		if backup == "before.tar.gz" {
-			s.says(r, "brings them back")
-		} else {
+		if old.check(true); backup == "during.tar.gz" {
 			s.keepSnapshot(health.Rotation)
 		}
 	}

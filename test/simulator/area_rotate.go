@@ -84,8 +84,8 @@ func (r *run) inheritKeys(h *host) error {
 	}
 	record, ca := r.seed.keys.record, r.seed.signs()
 	return r.change(h, "copy the seed's keys", func() {
-		if h.keys.record, h.keys.trusts, h.keys.partial = record, "", false; record.Rotation != nil {
-			h.receiveKeys(r.seed.ca, ca)
+		h.keys.record, h.keys.trusts, h.keys.partial = record, "", false
+		if h.receiveKeys(r.seed.ca, ca); record.Rotation != nil {
 			h.keys.record = record.Using(k0s.KeyUse{Signs: ca, Trust: record.Rotation.Trust}, false)
 			h.useKeys()
 		}
@@ -145,7 +145,7 @@ func (r *run) executeRotation(action plan.Action) error {
 	case plan.DeleteJoinTokens:
 		return r.write("delete the join tokens", func(s *state) { s.tokens = nil })
 	case plan.DeleteKeys:
-		return write(func(*host) k0s.Keys { return k0s.Keys{CleansUp: true}.With(r.state.Identity().CAs...) })
+		return write(func(*host) k0s.Keys { return k0s.Keys{CleansUp: a.Command}.With(r.state.Identity().CAs...) })
 	case plan.BackUpAfterRotation:
 		return write(func(*host) k0s.Keys { return k0s.Keys{}.With(r.state.Identity().CAs...) })
 	case plan.BackUpBeforeRotation, plan.VerifyKubelets, plan.PublishCAs, plan.RestartEarlyPods, plan.Reconnect,

@@ -115,7 +115,7 @@ func (h *host) describe(text *strings.Builder) {
 	note(h.keys.trusts != "", "trusts=%s", h.keys.trusts)
 	note(h.keys.partial, "partial-keys")
 	note(h.keys.record.Rotation != nil, "rotation=%v", h.keys.record.Rotation)
-	note(h.keys.record.CleansUp, "cleans-up")
+	note(h.keys.record.CleansUp != "", "cleans-up")
 	note(h.kubelet && cmp.Or(h.keys.issuer, h.ca) != h.ca, "kubelet=%s", h.keys.issuer)
 	note(h.kubelet && h.hasOtherIssuer(), "kubelet-trusts=%s", h.keys.kubeletCA)
 	note(h.outdated, "outdated")

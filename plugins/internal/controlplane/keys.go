@@ -3,6 +3,7 @@ package controlplane
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
@@ -77,6 +78,23 @@ func (m *Controller) UseKeys(ctx context.Context, r *k0s.Rotation, object config
 	return m.WriteConfig(ctx, object)
 }
 
+// CheckEncryptionConfig returns an error if UseKeys would undo a change to the host's EncryptionConfiguration.
+func (m *Controller) CheckEncryptionConfig(ctx context.Context, r *k0s.Rotation) error {
+	if !r.Encrypts {
+		return nil
+	}
+	files, err := m.K0s.ReadRotation(ctx, r)
+	if err != nil {
+		return m.At(err)
+	}
+	present, err := m.Conn.ReadFile(ctx, m.Config.EncryptionConfig())
+	if err == nil && !files.HasEncryptionConfig(r, present) {
+		err = fmt.Errorf("%s has changed since the rotation began, and some objects might become unreadable: undo that change, "+
+			"and make it again afterwards", m.Config.EncryptionConfig())
+	}
+	return m.At(err)
+}
+
 // InheritKeys gives a stopped controller the record of a member, and its part in a rotation. k0s's own join only copies the
 // keys that the member signs with. After a restore, the member is the host itself, whose files have other modes then.
 func (m *Controller) InheritKeys(ctx context.Context, member *Controller, object config.Object) error {
@@ -89,7 +107,16 @@ func (m *Controller) InheritKeys(ctx context.Context, member *Controller, object
 		if err != nil || m == member {
 			return err
 		}
-		return m.K0s.DeleteIssued(ctx) // they may be from other keys
+		set, err := member.K0s.ReadSet(ctx) // a join would keep the host's own CAs for etcd and the front proxy
+		if err != nil {
+			return member.At(err)
+		}
+		return m.K0s.UseSet(ctx, set)
+	}
+	if m != member {
+		if err := member.CheckEncryptionConfig(ctx, keys.Rotation); err != nil {
+			return err
+		}
 	}
 	files, err := member.K0s.ReadRotation(ctx, keys.Rotation)
 	if err != nil {

@@ -51,8 +51,13 @@ func (s kubeletSwitch) run(ctx context.Context, m *machine.Machine, name string)
 	orContinue := func(f func(context.Context, *machine.Machine) error) error {
 		return s.cp.EachHost(ctx, machine.Working([]*machine.Machine{m}), f)
 	}
-	isOwn := func(n kube.Node) bool { return n.Name == name }
-	hasNode := slices.ContainsFunc(s.cp.State.Objects.Nodes, isOwn)
+	hasNode := slices.ContainsFunc(s.cp.State.Objects.Nodes, func(n kube.Node) bool { return n.Name == name })
+	reach := func(ctx context.Context) error {
+		ctx, cancel := s.cp.WithRequestTimeout(ctx)
+		defer cancel()
+		return s.api.CheckKubelet(ctx, name)
+	}
+	worked := hasNode && reach(ctx) == nil
 	line.Update("restarting its kubelet")
 	if err := orContinue(func(ctx context.Context, m *machine.Machine) error {
 		if hasNode { // once the files have changed, nothing else would tell the next run about the restart
@@ -67,11 +72,9 @@ func (s kubeletSwitch) run(ctx context.Context, m *machine.Machine, name string)
 	}); err != nil || m.Failed() {
 		return err
 	}
-	if slices.ContainsFunc(s.cp.State.Objects.Nodes, func(n kube.Node) bool { return isOwn(n) && n.Ready }) {
+	if worked {
 		line.Update("waiting for its kubelet")
-		if err := s.cp.AwaitK0s(ctx, m, "the API server reaches the kubelet of "+name, func(ctx context.Context) error {
-			return s.api.CheckKubelet(ctx, name)
-		}); err != nil {
+		if err := s.cp.AwaitK0s(ctx, m, "the API server reaches the kubelet of "+name, reach); err != nil {
 			return err
 		}
 	}

@@ -110,7 +110,7 @@ func VerifyRevoked(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster,
 	if err != nil {
 		return err
 	}
-	return cp.EachHost(ctx, cp.Hosts(), func(ctx context.Context, m *machine.Machine) error {
+	return machine.Each(ctx, machine.Working(cp.Hosts()), cp.Parallel, func(ctx context.Context, m *machine.Machine) error {
 		ctx, cancel := cp.WithTimeout(ctx)
 		defer cancel()
 		var tested []string

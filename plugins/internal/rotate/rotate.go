@@ -150,6 +150,9 @@ func inTurn(cp *controlplane.Scope, a plan.KeyChange, restart func(context.Conte
 			if err != nil || before.Rotation == nil {
 				return m.At(errors.Join(errors.New("reading the record of the rotation"), err))
 			}
+			if err := m.CheckEncryptionConfig(ctx, before.Rotation); err != nil {
+				return err
+			}
 			c := &change{Controller: m, before: before, current: before.Rotation.KeyUse}
 			r, err := restart(ctx, c)
 			if err != nil {
@@ -204,7 +207,7 @@ func (c *change) undo(ctx context.Context) error {
 func DeleteKeys(cp *controlplane.Scope, a plan.DeleteKeys) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
 		return machine.Each(ctx, cp.FindAll(a.Hosts), cp.Parallel, func(ctx context.Context, m *controlplane.Controller) error {
-			if err := m.K0s.WriteKeys(ctx, k0s.Keys{CleansUp: true}.With(cp.State.Identity().CAs...)); err != nil {
+			if err := m.K0s.WriteKeys(ctx, k0s.Keys{CleansUp: a.Command}.With(cp.State.Identity().CAs...)); err != nil {
 				return err
 			}
 			return m.K0s.DeleteRotation(ctx)

@@ -2,6 +2,7 @@ package update
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -26,6 +27,10 @@ func checkEncryption(ctx context.Context, cp *controlplane.Scope, controllers []
 	before, after := make([]encryption.Config, len(controllers)), make([]encryption.Config, len(controllers))
 	err := machine.Each(ctx, controllers, cp.Parallel, func(ctx context.Context, u *drift.Update) (err error) {
 		i, m := slices.Index(controllers, u), u.Controller
+		if r := cp.State.Rotation(); r != nil && r.Encrypts && changesEncryption(u) {
+			return errors.New("the encryption configuration can't change while a rotation replaces its key: run `kubectl ha " +
+				"rotate finish -f FILE` first")
+		}
 		if after[i], err = m.Encryption(ctx, u.Config, u.Files); err != nil {
 			return err
 		}
@@ -46,6 +51,11 @@ func checkEncryption(ctx context.Context, cp *controlplane.Scope, controllers []
 		}
 	}
 	return machine.Problems(err)
+}
+
+func changesEncryption(u *drift.Update) bool {
+	path, present := u.Config.EncryptionConfig(), u.Controller.Config
+	return present != nil && present.EncryptionConfig() != path || slices.Contains(machine.Paths(u.Files), path)
 }
 
 const twoSteps = "change it in two updates. First add the new key in the second place, which only reads. Then move it " +

@@ -87,7 +87,8 @@ func (e *Executor) leftToDo() []string {
 	for _, m := range e.cp.All.Workers {
 		switch {
 		case !m.Inspected && hasNode(m, nodes):
-			list = append(list, fmt.Sprintf("%v\nOnce this worker is back, run the same command again.", m.Problem))
+			list = append(list, fmt.Sprintf("%v\nOnce this worker is back, run: %s", m.Problem,
+				e.cp.Selection.Suggest("kubectl ha apply")))
 		case m.Failed() && e.mayStayDown(m):
 			list = append(list, fmt.Sprintf("%v\nOnce that's fixed, run the same command again.", m.Problem))
 		case slices.Contains(e.cp.Workers(), m):

@@ -65,10 +65,10 @@ image: ## Build the syncer's image as an OCI archive in bin/ (IMAGE=name:tag)
 	$(GO) run ./manifests/image -o $(BIN)/ha-syncer.tar -name $(IMAGE) \
 		$(foreach arch,$(ARCHS),linux/$(arch)=$(BIN)/image/ha-syncer-$(arch))
 
-# The end-to-end tests in `make test`: one run of each main task. TestSyncer also joins a host.
-CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestSyncer|TestFailover)
+# The end-to-end tests in `make test`: one run of each main task. TestEjectUnderLoad also joins a host.
+CORE := ^(TestBareHosts|TestUpdate|TestEjectUnderLoad|TestFailover)
 # The parts of these tests that `make test` skips.
-NOT_CORE := TestUpdate/rollback|TestEjectUnderLoad/(replace_a_follower|the_leader|down_to_one)
+NOT_CORE := TestUpdate/rollback|TestEjectUnderLoad/(the_leader|down_to_one)
 # The packages that `make test` also checks for races. Those that use client-go would need five minutes to build again.
 CORE_RACE := $(addprefix ./pkg/,haproxy host k0s lbclient lbhelper report step)
 # Slow end-to-end tests, which interrupt commands and break hosts in many ways.

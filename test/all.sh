@@ -29,8 +29,7 @@ waiting=$!
 # Later builds reuse these packages, also the stand-in's. Builds that run at the same time would each compile them.
 # With less garbage collection, the compiler is faster. The end-to-end tests keep the default, because they measure memory.
 GOGC=300 run 0 build || exit 1
-# TestSyncer needs the syncer's image for all architectures. Fill Go's cache while the earlier tests wait for their hosts.
-GOGC=300 run 10 image unit race alerts &
+GOGC=300 run 10 unit race alerts &
 others=$!
 run 0 e2e
 failed=$?

@@ -10,7 +10,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
@@ -21,7 +21,7 @@ jobs:
         run: go run ./test/lab/labctl k0s | grep -v stand-in # fails if only the stand-in is available
       - run: make test
         if: ${{ !cancelled() }}
-      - run: make race standin
+      - run: make race standin e2e E2E_PACKAGES=./test/e2e E2E_FLAGS="-run '^Test(Syncer|Recover)\b'"
         if: ${{ !cancelled() }}
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: failure()

@@ -171,7 +171,7 @@ func TestEjectUnderLoad(t *testing.T) {
 	s.eject(1, "misspelled", "--yes")
 
 	s.restorePodNetwork(follower)
-	t.Run("replace a follower", func(t *testing.T) { s.in(t).replaceFollower(follower) })
+	t.Run("replace a follower", func(t *testing.T) { left = s.in(t).replaceFollower(follower) })
 	if !t.Run("the leader", func(t *testing.T) { left = s.in(t).ejectLeader(file) }) {
 		return
 	}
@@ -254,7 +254,7 @@ func (s *site) target(name string) string { return "root@" + s.host(name).Addres
 
 // replaceFollower replaces a follower with the host that was removed before. The command is killed between the join and the
 // removal.
-func (s *site) replaceFollower(by string) {
+func (s *site) replaceFollower(by string) (left []string) {
 	follower := s.etcdList(0).follower()
 	args := []string{follower, "--replace-with", s.target(by), "--skip-snapshot", "--yes"}
 	if r := s.eject(0, append(args, "--dry-run=client")...); !strings.Contains(r.stdout, "Nothing changed") || !strings.Contains(r.stdout, by+": write k0s.yaml") {
@@ -268,6 +268,7 @@ func (s *site) replaceFollower(by string) {
 	s.checkClean(follower)
 	s.checkEntry(by)
 	s.restorePodNetwork(follower)
+	return without(guide, follower)
 }
 
 // checkEntry checks that the cluster file contains the host.

@@ -26,7 +26,7 @@ var (
 	siteNumber    atomic.Int32
 )
 
-// makeImage runs `make image` once. It has a folder of its own, because `make test` runs that target at the same time.
+// makeImage runs `make image` once. It has a folder of its own, so it doesn't replace the files of a release.
 var makeImage = sync.OnceValue(func() error {
 	if out, err := exec.Command("make", "-C", "../..", "image", "BIN=bin/e2e", "TAG=e2e").CombinedOutput(); err != nil {
 		return fmt.Errorf("making the syncer's image: %w\n%s", err, out)

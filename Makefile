@@ -189,7 +189,7 @@ bench-reboot: build ## Measure what clients notice while all hosts reboot (15 mi
 	$(GO) test -tags e2e,bench -count=1 -timeout 60m -v -run TestBenchReboot ./test/e2e/
 
 .PHONY: bench-rotate
-bench-rotate: build ## Replace all keys twice under load, and go back once (a real k0s; 30 minutes)
+bench-rotate: build ## Replace all keys twice under load, and go back once (a real k0s; 40 minutes)
 	$(GO) build -o $(BIN)/ ./test/lab/apiuser
 	$(GO) test -tags e2e,bench -count=1 -timeout 90m -v -run TestBenchRotate ./test/e2e/
 

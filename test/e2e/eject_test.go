@@ -253,7 +253,7 @@ func (s *site) refuseMoved(name string) {
 func (s *site) target(name string) string { return "root@" + s.host(name).Address().String() }
 
 // replaceFollower replaces a follower with the host that was removed before. The command is killed between the join and the
-// removal.
+// removal. It returns the remaining controllers.
 func (s *site) replaceFollower(by string) (left []string) {
 	follower := s.etcdList(0).follower()
 	args := []string{follower, "--replace-with", s.target(by), "--skip-snapshot", "--yes"}

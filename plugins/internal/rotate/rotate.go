@@ -52,7 +52,7 @@ func Check(ctx context.Context, cp *controlplane.Scope, a plan.CreateKeys, suppl
 func checkSettings(m *controlplane.Controller, wanted k0s.NewKeys) (err error) {
 	var flags []string
 	for field := range maps.Keys(m.K0s.OverlapFields()) {
-		flags = append(flags, field, field[:strings.Index(field, "extraArgs")]+"rawArgs="+field[strings.LastIndex(field, ".")+1:])
+		flags = append(flags, field, strings.Replace(field, "extraArgs.", "rawArgs=", 1))
 	}
 	for _, file := range m.Config.NeededFiles() {
 		if slices.Contains(flags, file.Field) || slices.Contains(flags, file.Field+"="+file.Flag) || isSigningFlag(file.Flag) {

@@ -16,9 +16,16 @@ type Keys struct {
 	CAs []string `json:"cas,omitempty"`
 	// Rotation is nil unless the host has the files of one.
 	Rotation *Rotation `json:"rotation,omitempty"`
-	// CleansUp is "finish" or "abort" if that subcommand has ended a rotation, but has yet to delete its files and take a backup.
+	// CleansUp is the subcommand that has ended a rotation, but has yet to delete its files and take a backup.
 	CleansUp string `json:"cleansUp,omitempty"`
 }
+
+// The subcommands of ha rotate.
+const (
+	RotateStart  = "start"
+	RotateFinish = "finish"
+	RotateAbort  = "abort"
+)
 
 // Rotation is the replacement of a cluster's keys, and how far it has come on one controller.
 type Rotation struct {

@@ -345,8 +345,8 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 			reason = w.ID + " stays in the cluster until the new workers have joined"
 		case w.SSH != nil:
 			reason = w.SSH.Text
-		case checkRival(s, w) != nil:
-			reason = ReasonOf(checkRival(s, w))
+		case checkClaim(s, w) != nil:
+			reason = ReasonOf(checkClaim(s, w))
 		case w.Drift.BadVersion != nil:
 			reason = w.Drift.BadVersion.Text
 		case s.WorkerOutOfService(w) && (isOutdated || w.Bypasses):

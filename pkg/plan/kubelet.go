@@ -29,7 +29,7 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 	}
 	var renewed, restarted []worker
 	for _, w := range filter(s.Workers, func(w worker) bool { return !s.WorkerOutOfService(w) }) {
-		renews := needsCertificate(s, w) && s.NodeRival(w) == ""
+		renews := needsCertificate(s, w) && checkClaim(s, w) == nil
 		if s.Retired(w.CA) || g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
 			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
 			continue
@@ -55,7 +55,7 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 // does that, because they may need a load balancer that has missed it, too.
 func withRetiredKeys(s *health.Snapshot, workers []worker) []worker {
 	return filter(workers, func(w worker) bool {
-		return s.Retired(w.CA) && needsCertificate(s, w) && nodeIn(w.Host) != "" && s.NodeRival(w) == ""
+		return s.Retired(w.CA) && needsCertificate(s, w) && nodeIn(w.Host) != "" && checkClaim(s, w) == nil
 	})
 }
 
@@ -64,13 +64,24 @@ func needsCertificate(s *health.Snapshot, w worker) bool {
 	return (s.KubeletExpired(w.Host) || s.Retired(w.CA)) && s.Identity().HasCA(w.CA) && !w.Leaving
 }
 
-// checkRival returns an error if a worker can't get the certificate that it needs.
-func checkRival(s *health.Snapshot, w worker) error {
-	if !needsCertificate(s, w) || s.NodeRival(w) == "" {
+// checkClaim returns an error if a worker needs a certificate, but the Node may be another host's. A certificate from a
+// retired CA doesn't prove whose it is, because that CA's key may have leaked.
+func checkClaim(s *health.Snapshot, w worker) error {
+	if !needsCertificate(s, w) {
 		return nil
 	}
-	return leftOutError(fmt.Sprintf("%s gets no new certificate, because %s uses its Node %s: if that's this host, wait a "+
-		"minute. Otherwise, reset it with `%s`", w.ID, s.NodeRival(w), w.Kubelet.Node, w.Folders.ResetCommand()))
+	var reason string
+	switch node, rival := nodeIn(w.Host), s.NodeRival(w); {
+	case rival != "":
+		reason = fmt.Sprintf("%s uses its Node %s: if that's this host, wait a minute", rival, node)
+	case s.Retired(w.CA) && w.NodeUnlisted:
+		reason = fmt.Sprintf("only retired keys say that the Node %s is its own: if it is, set the host's hostname to that "+
+			"name in the cluster file", node)
+	default:
+		return nil
+	}
+	return leftOutError(fmt.Sprintf("%s gets no new certificate, because %s. Otherwise, reset it with `%s`", w.ID, reason,
+		w.Folders.ResetCommand()))
 }
 
 // hasRepairedKubelet keeps the command from repeating a repair that has failed.

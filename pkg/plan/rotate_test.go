@@ -87,7 +87,7 @@ func TestAbortRotation(t *testing.T) {
 		"before the switch": rotatedTo("trust-keys", nil, "drop-keys(cp2 cp3 cp1)", "!switch-"),
 		"interrupted while it deleted the keys": rotated(func(d draft) {
 			d.runUntil(AbortRotation{}, "drop-keys")
-			d.cp(1).Keys = k0s.Keys{CleansUp: "abort"}.With(d.cp(1).Keys.CAs...)
+			d.cp(1).Keys = k0s.Keys{CleansUp: k0s.RotateAbort}.With(d.cp(1).Keys.CAs...)
 		}, "delete-keys", "!drop-keys"),
 		"after start":      rotated(nil, "switch-keys", "switch-kubelets(w1)", "drop-keys", "!delete-join-tokens"),
 		"finish has begun": rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),
@@ -105,5 +105,9 @@ func TestApplyRepairsAWorkerThatHasMissedARotation(t *testing.T) {
 	goalCases{
 		"its own Node":        rotated(missed("10.10.20.2"), "renew-kubelets(w1)", "restart-kubelets(w1)"),
 		"another host's Node": rotated(missed("10.10.20.9"), "incomplete", "!renew-kubelets"),
+		"another host's Node that's down": rotated(func(d draft) {
+			missed("10.10.20.9")(d)
+			d.Objects.Nodes[0].Ready, d.Workers[0].NodeUnlisted = false, true
+		}, "incomplete", "hostname", "!renew-kubelets"),
 	}.run(t, Apply{})
 }

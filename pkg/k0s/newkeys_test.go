@@ -96,3 +96,21 @@ func TestNewRotationReplacesEveryKey(t *testing.T) {
 		}
 	}
 }
+
+func TestARotationNoticesAChangedEncryptionConfig(t *testing.T) {
+	const text = `{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration,
+  resources: [{resources: [secrets], providers: [{aescbc: {keys: [{name: leaked, secret: c2VjcmV0}]}}]}]}`
+	n := controllerWith(t, Files{encryptionName: []byte(text)})
+	files, r, err := n.NewRotation(t.Context(), NewKeys{EncryptionConfig: n.PKI(encryptionName), Now: time.Now(), Lifetime: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, own := range [][]byte{[]byte(text), must(files.EncryptionConfig(r, KeyUse{r.New.CA, TrustsBoth}))} {
+		if !files.HasEncryptionConfig(r, own) {
+			t.Errorf("it doesn't know its own file:\n%s", own)
+		}
+		if changed := bytes.Replace(own, []byte("secrets"), []byte("configmaps"), 1); files.HasEncryptionConfig(r, changed) {
+			t.Errorf("it would overwrite this file:\n%s", changed)
+		}
+	}
+}

@@ -26,7 +26,7 @@ func (d *diagnosis) expiring(c Controller) Findings {
 	var findings Findings
 	if ca, found := firstToExpire(c.Certificates, true); found && ca.Expires.Sub(d.Now()) < RenewBefore {
 		f := finding(CAExpiring, Warning, c.Name, "a CA expires soon on "+theHosts)
-		f = f.fix(d.command("To replace it", "rotate", "start"))
+		f = f.fix(d.command("To replace it", "rotate", k0s.RotateStart))
 		if ca.Expires.Before(d.Now()) {
 			f = finding(CAExpired, Problem, c.Name, "a CA has expired on "+theHosts).fix(renewByHand(ca), d.command("", "restart"))
 		}

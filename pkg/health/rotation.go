@@ -63,10 +63,10 @@ func (s *Snapshot) Rotation() *k0s.Rotation {
 }
 
 // RotationFinishes reports whether it's too late to go back, because ha rotate finish has begun.
-func (s *Snapshot) RotationFinishes() bool { return s.rotationAwaits("finish") }
+func (s *Snapshot) RotationFinishes() bool { return s.rotationAwaits(k0s.RotateFinish) }
 
 // RotationAborts reports whether ha rotate abort has begun to drop the new keys.
-func (s *Snapshot) RotationAborts() bool { return s.rotationAwaits("abort") }
+func (s *Snapshot) RotationAborts() bool { return s.rotationAwaits(k0s.RotateAbort) }
 
 func (s *Snapshot) rotationAwaits(command string) bool {
 	return slices.ContainsFunc(s.keyHolders(), func(c Controller) bool { return unfinishedRotation(c) == command })
@@ -83,11 +83,11 @@ func unfinishedRotation(c Controller) string {
 	case c.Keys.CleansUp != "":
 		return c.Keys.CleansUp
 	case r != nil && r.KeyUse == k0s.KeyUse{Signs: r.New.CA, Trust: k0s.TrustEnded}:
-		return "finish"
+		return k0s.RotateFinish
 	case r != nil && r.Trust == k0s.TrustEnded:
-		return "abort"
+		return k0s.RotateAbort
 	}
-	return "start"
+	return k0s.RotateStart
 }
 
 // KubeletNeeds reports whether a host's kubelet has yet to change to a CA. The first CA is the one in its kubeconfig.
@@ -171,12 +171,12 @@ func (d *diagnosis) rotationRows() []Row {
 	f := finding(Rotation, Warning, "", "the rotation of the keys has stopped halfway")
 	switch {
 	case d.RotationFinishes():
-		row.Summary, f = "rotating; dropping the old keys", f.fix(rotate("To continue", "finish"))
+		row.Summary, f = "rotating; dropping the old keys", f.fix(rotate("To continue", k0s.RotateFinish))
 	case d.RotationAborts():
-		row.Summary, f = "rotating; dropping the new keys", f.fix(rotate("To continue", "abort"))
+		row.Summary, f = "rotating; dropping the new keys", f.fix(rotate("To continue", k0s.RotateAbort))
 	case !d.hasSwitched(r):
 		row.Summary = "rotating; the old keys are still in use"
-		f = f.fix(rotate("To continue", "start")).otherwise(rotate("To go back instead", "abort"))
+		f = f.fix(rotate("To continue", k0s.RotateStart)).otherwise(rotate("To go back instead", k0s.RotateAbort))
 	default:
 		row.Summary, f = "rotating; the new keys are in use, and the old ones still work", d.overlap(d.Outdated(r.New))
 	}
@@ -198,7 +198,7 @@ func (d *diagnosis) overlap(o Outdated) Finding {
 	if d.Selection.File == "" { // the ConfigMap lists no workers
 		o.Unlisted = nil
 	}
-	finish := []string{"finish"}
+	finish := []string{k0s.RotateFinish}
 	if len(o.Pods) > 0 {
 		finish = append(finish, "--restart-workloads")
 	}
@@ -207,7 +207,7 @@ func (d *diagnosis) overlap(o Outdated) Finding {
 		return f
 	}
 	return f.detail("These would stop working when it does:\n" + o.String()).
-		otherwise(d.command("To accept that they stop working", "rotate", "finish", "--allow-outdated"))
+		otherwise(d.command("To accept that they stop working", "rotate", k0s.RotateFinish, "--allow-outdated"))
 }
 
 // unfinishedKeys explains a controller on which k0s may have only a part of its next keys.

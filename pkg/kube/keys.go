@@ -41,7 +41,7 @@ func (c *Cluster) PublishedCAs(ctx context.Context) (cas []string, changed time.
 	}
 	certificates, _ := cert.ParseCertsPEM([]byte(object.Data["ca.crt"])) // an invalid text has none
 	for _, certificate := range certificates {
-		cas = append(cas, pki.Authority{Certificate: certificate}.Fingerprint())
+		cas = append(cas, pki.Fingerprint(certificate.Raw))
 	}
 	return cas, changed, nil
 }

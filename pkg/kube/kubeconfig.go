@@ -2,9 +2,7 @@ package kube
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"crypto/x509"
-	"encoding/hex"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -14,6 +12,8 @@ import (
 
 	"k8s.io/client-go/tools/clientcmd"
 	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 )
 
 // AuthorityOf returns the CA certificate of a kubeconfig's current context in PEM, or nil if there's none.
@@ -36,8 +36,7 @@ func Fingerprint(text []byte) (string, error) {
 	if block == nil {
 		return "", errors.New("reading the certificate: it isn't in PEM format")
 	}
-	sum := sha256.Sum256(block.Bytes)
-	return hex.EncodeToString(sum[:]), nil
+	return pki.Fingerprint(block.Bytes), nil
 }
 
 // ValidFor returns how long the first certificate in a PEM text is still valid. If it has expired, the duration is

@@ -1,4 +1,4 @@
-// Package pki signs certificates and tokens with a cluster's keys. It does no I/O. All certificates and keys are in PEM.
+// Package pki signs certificates and tokens with a cluster's keys. It does no I/O. Certificates and keys are in PEM.
 package pki
 
 import (
@@ -26,6 +26,7 @@ const backdating = time.Hour
 // Authority is a CA with its key.
 type Authority struct {
 	Certificate *x509.Certificate
+	text        []byte
 	key         crypto.Signer
 }
 
@@ -41,7 +42,7 @@ func ParseAuthority(certificate, key []byte) (Authority, error) {
 		return Authority{}, errors.New("it isn't the certificate of a CA")
 	}
 	signer, _ := pair.PrivateKey.(crypto.Signer) // all types of keys are
-	return Authority{pair.Leaf, signer}, nil
+	return Authority{pair.Leaf, certificate, signer}, nil
 }
 
 // NewAuthority returns the self-signed certificate of a CA. The time is part of its name, because OpenSSL takes a
@@ -56,14 +57,20 @@ func NewAuthority(commonName string, key []byte, now time.Time, lifetime time.Du
 		NotBefore: now.Add(-backdating), NotAfter: now.Add(lifetime),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
-	return Authority{template, signer}.sign(template, signer.Public())
+	return Authority{Certificate: template, key: signer}.sign(template, signer.Public())
 }
 
-// Fingerprint is the same as kube.Fingerprint of the CA's certificate.
-func (a Authority) Fingerprint() string {
-	sum := sha256.Sum256(a.Certificate.Raw)
+// Fingerprint returns the SHA-256 of a certificate in DER, in hexadecimal.
+func Fingerprint(certificate []byte) string {
+	sum := sha256.Sum256(certificate)
 	return hex.EncodeToString(sum[:])
 }
+
+// Fingerprint returns the fingerprint of the CA's certificate.
+func (a Authority) Fingerprint() string { return Fingerprint(a.Certificate.Raw) }
+
+// Text returns the CA's certificate as ParseAuthority got it.
+func (a Authority) Text() []byte { return a.text }
 
 // CrossSign returns another certificate for a new CA, which this one has signed. If a server sends it along, clients that
 // only know this CA accept the server's certificate from the new one. The error says why they wouldn't.

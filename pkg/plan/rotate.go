@@ -54,7 +54,9 @@ func (g StartRotation) next(s *health.Snapshot) Stage {
 	case r.trustBoth(), r.switchControllers(r.keys.New):
 		return r.Stage
 	}
-	r.Incomplete, r.Last = r.switchClients(r.keys.New), true
+	due := r.dueKubelets(r.keys.New)
+	r.switchClients(due)
+	r.Incomplete, r.Last = r.leftOut(due), true
 	r.add(VerifyCluster{})
 	return r.Stage
 }
@@ -79,7 +81,7 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	case r.isDecided():
 		return r.Stage
 	case r.keys == nil && s.RotationFinishes():
-		return r.end("finish")
+		return r.end(k0s.RotateFinish)
 	case r.keys == nil:
 		return Stage{}
 	case slices.ContainsFunc(r.voters, signsOther(r.keys.New)):
@@ -96,13 +98,13 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	if outdated.String() != "" && !g.AllowOutdated {
 		return refuse(g.outdatedError(outdated))
 	}
-	if r.switchClients(r.keys.New); len(switched.Hosts) > 0 {
+	if r.switchClients(switched) {
 		return r.Stage
 	}
 	r.warnOfOutdated(outdated)
 	r.addIf(len(restarted) > 0, RestartWorkloads{Pods: restarted})
 	r.dropOthers(r.keys.New, DeleteJoinTokens{})
-	return r.end("finish")
+	return r.end(k0s.RotateFinish)
 }
 
 // restarts reports whether the command evicts a pod. On a Node that's down, the pod would never end.
@@ -139,18 +141,18 @@ func (g AbortRotation) next(s *health.Snapshot) Stage {
 	case s.RotationFinishes():
 		return refuse(tooLate(s))
 	case r.keys == nil && s.RotationAborts():
-		return r.end("abort")
+		return r.end(k0s.RotateAbort)
 	case r.keys == nil:
 		return Stage{}
 	case slices.ContainsFunc(r.voters, signsOther(r.keys.Old)) && (r.trustBoth() || r.switchControllers(r.keys.Old)):
 		return r.Stage
 	}
-	if r.switchClients(r.keys.Old); len(r.dueKubelets(r.keys.Old).Hosts) > 0 {
+	if r.switchClients(r.dueKubelets(r.keys.Old)) {
 		return r.Stage
 	}
 	r.warnOfOutdated(s.Outdated(r.keys.Old))
 	r.dropOthers(r.keys.Old)
-	return r.end("abort")
+	return r.end(k0s.RotateAbort)
 }
 
 func tooLate(s *health.Snapshot) error {
@@ -248,21 +250,25 @@ func (r *rotation) dueKubelets(to k0s.KeySet) On {
 		filter(r.s.Workers, func(w worker) bool { return r.mayChange(w) && isDue(w.Host, w.CA) })...)
 }
 
-// switchClients gives the load balancers, kubeconfigs and kubelets the CA that all controllers sign with. It returns an error
-// for each host that it leaves out.
-func (r *rotation) switchClients(to k0s.KeySet) (leftOut []error) {
-	due := r.dueKubelets(to)
+// switchClients gives the load balancers, kubeconfigs and these kubelets the CA that all controllers sign with. It reports
+// whether there are any such kubelets.
+func (r *rotation) switchClients(due On) bool {
 	r.add(HealthCheckCertificate, KubeconfigKeys)
 	r.addIf(len(due.Hosts) > 0,
 		SwitchKubelets{RenewKubelets: renewKubelets(r.s, due), BatchSize: batchSize(r.s, len(r.s.Workers))},
 		AwaitTokens{},
 	)
-	for _, h := range filter(r.s.Outdated(to).Hosts, func(h health.Host) bool { return !HostOf(h).In(due.Hosts) }) {
+	return len(due.Hosts) > 0
+}
+
+// leftOut returns an error for each host that lacks the new keys, and isn't due to get them.
+func (r *rotation) leftOut(due On) (reasons []error) {
+	for _, h := range filter(r.s.Outdated(r.keys.New).Hosts, func(h health.Host) bool { return !HostOf(h).In(due.Hosts) }) {
 		reason := cmp.Or(h.SSH, &health.Cause{Text: fmt.Sprintf("%s can't get the new keys now: see `%s`", h.ID,
 			r.s.Selection.Suggest("kubectl ha status"))})
-		leftOut = append(leftOut, LeftOut(reason.Err()))
+		reasons = append(reasons, LeftOut(reason.Err()))
 	}
-	return leftOut
+	return reasons
 }
 
 func (r *rotation) warnOfOutdated(o health.Outdated) {

@@ -56,9 +56,11 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 	})
 	shared := func() sharedOptions { return sharedOptions{Options: options.NewOptions(streams)} }
 	command.AddCommand(
-		subcommand("start", "Trust old and new keys, and then sign with the new ones", &startOptions{sharedOptions: shared()}),
-		subcommand("finish", "Stop trusting the old keys, and prove that they're refused", &finishOptions{sharedOptions: shared()}),
-		subcommand("abort", "Go back to the old keys, and stop trusting the new ones", &abortOptions{shared()}))
+		subcommand(k0s.RotateStart, "Trust old and new keys, and then sign with the new ones",
+			&startOptions{sharedOptions: shared()}),
+		subcommand(k0s.RotateFinish, "Stop trusting the old keys, and prove that they're refused",
+			&finishOptions{sharedOptions: shared()}),
+		subcommand(k0s.RotateAbort, "Go back to the old keys, and stop trusting the new ones", &abortOptions{shared()}))
 	cli.DeclareSubcommandFlags(command)
 	return command
 }

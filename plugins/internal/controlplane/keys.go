@@ -42,14 +42,14 @@ func (m *Controller) withOverlap(ctx context.Context, object config.Object) (con
 	return object.WithTexts(m.K0s.OverlapFields()), m.K0s.CertifyServer(ctx, slices.Compact(slices.Sorted(slices.Values(names))))
 }
 
-// Authority returns the CA that the host signs with, and its certificate in PEM.
-func (m *Controller) Authority(ctx context.Context) (pki.Authority, []byte, error) {
+// Authority returns the CA that the host signs with.
+func (m *Controller) Authority(ctx context.Context) (pki.Authority, error) {
 	files, err := m.K0s.ReadPKI(ctx, "ca.crt", "ca.key")
 	if err != nil {
-		return pki.Authority{}, nil, m.At(err)
+		return pki.Authority{}, m.At(err)
 	}
 	ca, err := files.Authority("ca")
-	return ca, files["ca.crt"], m.At(err)
+	return ca, m.At(err)
 }
 
 // UseKeys makes the host's files match its record, which has to have a rotation. k0s must be stopped. The object is its
@@ -122,7 +122,7 @@ func (m *Controller) InheritKeys(ctx context.Context, member *Controller, object
 	if err != nil {
 		return member.At(err)
 	}
-	ca, _, err := member.Authority(ctx) // its record is ahead if a change is pending
+	ca, err := member.Authority(ctx) // its record is ahead if a change is pending
 	if err != nil {
 		return err
 	}

@@ -19,11 +19,11 @@ func (e *Executor) onKubelets(on plan.On, run func(context.Context, *machine.Mac
 func (e *Executor) renewKubelets(a plan.RenewKubelets) step.Step {
 	return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error {
 		node := a.Nodes[m.ID()]
-		ca, text, err := e.cp.Seed.Authority(ctx)
+		ca, err := e.cp.Seed.Authority(ctx)
 		if err != nil {
 			return err
 		}
-		if err = m.CertifyKubelet(ctx, ca, text, node); err == nil {
+		if err = m.CertifyKubelet(ctx, ca, node); err == nil {
 			e.cp.Report.Host(m.Name()).Done("has a certificate for the Node " + node)
 		}
 		return err

@@ -52,13 +52,13 @@ func (m *Machine) KubeletCA() string { return m.kubelet.ca }
 // Now returns the time on the host's clock.
 func (m *Machine) Now() time.Time { return time.Now().Add(m.Facts.ClockOffset) }
 
-// CertifyKubelet makes the kubelet trust a CA, and gives it certificates from that one. The text is the CA's certificate.
-// RestartKubelet has to follow. A controller only uses another CA once k0s has restarted.
-func (m *Machine) CertifyKubelet(ctx context.Context, ca pki.Authority, text []byte, node string) error {
+// CertifyKubelet makes the kubelet trust a CA, and gives it certificates from that one. RestartKubelet has to follow. A
+// controller only uses another CA once k0s has restarted.
+func (m *Machine) CertifyKubelet(ctx context.Context, ca pki.Authority, node string) error {
 	if err := m.K0s.CertifyKubelet(ctx, ca, node, m.Now()); err != nil {
 		return err
 	}
-	return m.K0s.SetKubeletAuthority(ctx, text)
+	return m.K0s.SetKubeletAuthority(ctx, ca.Text())
 }
 
 // RestartKubelet restarts the kubelet. Pods keep running, and so does the rest of a controller.

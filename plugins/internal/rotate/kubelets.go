@@ -18,7 +18,7 @@ import (
 // SwitchKubelets carries out plan.SwitchKubelets on its hosts.
 func SwitchKubelets(cp *controlplane.Scope, a plan.SwitchKubelets, hosts []*machine.Machine) step.Step {
 	return step.Step{Run: func(ctx context.Context) error {
-		ca, text, err := cp.Seed.Authority(ctx)
+		ca, err := cp.Seed.Authority(ctx)
 		if err != nil {
 			return err
 		}
@@ -26,7 +26,7 @@ func SwitchKubelets(cp *controlplane.Scope, a plan.SwitchKubelets, hosts []*mach
 		if err != nil {
 			return err
 		}
-		s := kubeletSwitch{cp, k, ca, text}
+		s := kubeletSwitch{cp, k, ca}
 		for _, batch := range slices.Concat([][]*machine.Machine{hosts[:1]}, slices.Collect(slices.Chunk(hosts[1:], a.BatchSize))) {
 			if err := host.Each(ctx, batch, 0, func(ctx context.Context, m *machine.Machine) error {
 				return m.At(s.run(ctx, m, a.Nodes[m.ID()]))
@@ -39,10 +39,9 @@ func SwitchKubelets(cp *controlplane.Scope, a plan.SwitchKubelets, hosts []*mach
 }
 
 type kubeletSwitch struct {
-	cp   *controlplane.Scope
-	api  *kube.Cluster
-	ca   pki.Authority
-	text []byte // of the CA's certificate
+	cp  *controlplane.Scope
+	api *kube.Cluster
+	ca  pki.Authority
 }
 
 // run only returns an error for a worker if the change may have broken it. Otherwise, the run continues without that worker.
@@ -65,7 +64,7 @@ func (s kubeletSwitch) run(ctx context.Context, m *machine.Machine, name string)
 				return err
 			}
 		}
-		if err := m.CertifyKubelet(ctx, s.ca, s.text, name); err != nil {
+		if err := m.CertifyKubelet(ctx, s.ca, name); err != nil {
 			return err
 		}
 		return m.RestartKubelet(ctx)

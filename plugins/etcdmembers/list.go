@@ -98,7 +98,7 @@ func listOf(c clusterState) memberList {
 	}
 	// As long as etcd itself is fine, other parts of the control plane aren't this command's problem.
 	degraded := health.Etcd(c.Etcd).Degraded || len(c.Etcd.Disagreements()) > 0
-	findings := health.Diagnose(c.Snapshot).Findings
+	findings := health.Diagnose(c.Snapshot).Findings.Without(health.NodeMissing, health.HostnameChanged) // it lists no Nodes
 	for _, f := range findings.Without(health.ComponentDown, health.NoAgents, health.BackupMissing) {
 		if f.Severity != health.Warning && (degraded || f.ID == health.StaleObject || f.ID == health.OtherCluster) {
 			l.Problems = append(l.Problems, f.Error())

@@ -38,7 +38,7 @@ func inOrder(seed uint64) []task {
 		{{"backup", (*journey).backUp}},
 		{{"recover --from-backup", (*journey).restore}},
 		{{"recover", (*journey).recoverQuorum}},
-		{{"etcd-members", says("3 of 3 members healthy")}},
+		{{"etcd-members", (*journey).listMembers}},
 		{{"init", (*journey).initAgain}},
 	}
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(groups), func(a, b int) { groups[a], groups[b] = groups[b], groups[a] })
@@ -89,6 +89,13 @@ func changes(script string, hosts func(*journey) []string) func(*journey, string
 				j.t.Errorf("%s: the output of %q hasn't changed", name, script)
 			}
 		}
+	}
+}
+
+// listMembers expects no notes, because ha status has just found nothing.
+func (j *journey) listMembers(command string) {
+	if out := j.run(command); !strings.Contains(out, "3 of 3 members healthy") || strings.Contains(out, "note:") {
+		j.t.Error("it should only list three healthy members")
 	}
 }
 

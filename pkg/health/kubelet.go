@@ -3,12 +3,10 @@ package health
 import (
 	"cmp"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/kubectl-ha/kubectl-ha/pkg/ipaddr"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 )
 
@@ -49,7 +47,6 @@ func (s *Snapshot) knowsNodes() bool {
 // certificate. It may be from before its host was replaced.
 func (s *Snapshot) NodeRival(w Worker) string {
 	d, name := &diagnosis{Snapshot: s}, cmp.Or(w.Kubelet.Node, w.Node)
-	isTarget := func(a netip.Addr) bool { return ipaddr.Same(w.Target, a.String()) }
 	for _, other := range s.Workers {
 		isOurs := other.CA == "" || other.CA == w.CA || s.Identity().HasCA(other.CA)
 		if other.ID != w.ID && isOurs && (other.Kubelet.Node == name || other.Node == name) {
@@ -59,7 +56,7 @@ func (s *Snapshot) NodeRival(w Worker) string {
 	switch {
 	case s.knowsNodes() && d.isControllerNode(name):
 		return "a controller"
-	case d.node(name).Ready && !(s.Retired(w.CA) && slices.ContainsFunc(d.node(name).Addresses, isTarget)): // as in a backup
+	case d.node(name).Ready && !s.Retired(w.CA): // after a restore, that status is the backup's
 		return "a kubelet that's ready"
 	}
 	return ""

@@ -127,7 +127,7 @@ type Worker struct {
 	Host
 	Server string `json:",omitempty"` // URL of the API that its kubelet uses; empty if it hasn't joined
 	CA     string `json:",omitempty"` // fingerprint of its cluster's CA
-	// NodeUnlisted says that it has a Node, but that its entry in the cluster file has neither that name nor that address.
+	// NodeUnlisted says that its entry in the cluster file doesn't lead to the Node in its certificate.
 	NodeUnlisted bool `json:",omitempty"`
 }
 

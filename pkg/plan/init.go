@@ -94,10 +94,11 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	// HAProxy hosts have their own checks, which are enough if the cluster had no address before.
 	stage.requireIf(len(previous) > 0 || len(active) > 0 && len(s.Endpoint.Balancers) == 0, NewAddressIsOurs)
 	// Only a running etcd leads to members that aren't in the file, and only the API knows whether a stopped worker is
-	// out of service. In both cases, the rest is another stage.
+	// out of service, or whose Node a retired certificate names. In these cases, the rest is another stage.
 	membersUnknown := seed.Stored != nil && len(otherVoters(controllers, seed.Stored.Members)) > 0
-	marksUnknown := s.Objects.Unknown != nil && hasCA(seed) && slices.ContainsFunc(workers, isStopped)
-	if len(stopped.Hosts) > 0 && (membersUnknown || marksUnknown) {
+	workersUnknown := s.Objects.Unknown != nil && hasCA(seed) &&
+		slices.ContainsFunc(workers, func(w worker) bool { return isStopped(w) || s.Retired(w.CA) })
+	if len(stopped.Hosts) > 0 && (membersUnknown || workersUnknown) {
 		stage.add(StartControllers{stopped}, AwaitAPI{Started: stopped.Hosts})
 		stage.Incomplete = nil
 		return stage
@@ -277,6 +278,8 @@ func (stage *Stage) chooseWorkers(s *health.Snapshot, clusterExists bool) []work
 		case s.WorkerOutOfService(w):
 			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
 			stage.warn(w.ID + " is out of service: continuing without this worker")
+		case !unknown && s.Retired(w.CA) && checkClaim(s, w) != nil:
+			stage.leaveOut(w, checkClaim(s, w))
 		case w.SSH == nil:
 			chosen = append(chosen, w)
 			if w.Joined() && !unknown && !node.Ready {

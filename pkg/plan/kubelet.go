@@ -75,8 +75,8 @@ func checkClaim(s *health.Snapshot, w worker) error {
 	case rival != "":
 		reason = fmt.Sprintf("%s uses its Node %s: if that's this host, wait a minute", rival, node)
 	case s.Retired(w.CA) && w.NodeUnlisted:
-		reason = fmt.Sprintf("only retired keys say that the Node %s is its own: if it is, set the host's hostname to that "+
-			"name in the cluster file", node)
+		reason = fmt.Sprintf("only retired keys say that the Node %s is its own: if it is, add `hostname: %[1]s` to "+
+			"the host in the cluster file, and run `%s`", node, s.Selection.Suggest("kubectl ha apply"))
 	default:
 		return nil
 	}

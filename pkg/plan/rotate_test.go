@@ -94,20 +94,20 @@ func TestAbortRotation(t *testing.T) {
 	}.run(t, AbortRotation{})
 }
 
-func TestApplyRepairsAWorkerThatHasMissedARotation(t *testing.T) {
-	missed := func(address string) func(draft) {
-		return func(d draft) {
+func TestRepairOfAWorkerThatHasMissedARotation(t *testing.T) {
+	missed := func(change func(draft), want ...string) goalCase {
+		return rotated(func(d draft) {
 			d.runUntil(FinishRotation{}, "delete-keys")
-			d.Workers[0].CA, d.Objects.Nodes[0].Addresses = draftCA, draftHost("", address).Addresses
+			d.Workers[0].CA = draftCA
 			d.Workers[0].Kubelet = kube.NodeCertificate{Node: "w1", Expires: d.Taken.Add(health.RenewBefore)}
-		}
+			change(d)
+		}, want...)
 	}
-	goalCases{
-		"its own Node":        rotated(missed("10.10.20.2"), "renew-kubelets(w1)", "restart-kubelets(w1)"),
-		"another host's Node": rotated(missed("10.10.20.9"), "incomplete", "!renew-kubelets"),
-		"another host's Node that's down": rotated(func(d draft) {
-			missed("10.10.20.9")(d)
-			d.Objects.Nodes[0].Ready, d.Workers[0].NodeUnlisted = false, true
-		}, "incomplete", "hostname", "!renew-kubelets"),
-	}.run(t, Apply{})
+	cases := goalCases{
+		"its own Node":        missed(func(draft) {}, "renew-kubelets(w1)", "restart-kubelets(w1)"),
+		"another host's Node": missed(func(d draft) { d.Workers[0].NodeUnlisted = true }, "incomplete", "hostname: w1", "!renew-kubelets"),
+		"a controller's Node": missed(func(d draft) { d.Workers[0].Kubelet.Node = "cp1" }, "incomplete", "!renew-kubelets"),
+	}
+	cases.run(t, Apply{})
+	cases.run(t, Init{})
 }

@@ -101,21 +101,27 @@ func KubeletNames(hosts []*Machine) []string {
 // OwnNode returns the Node that a command may drain, label or delete on behalf of the host, or nil. The host may be
 // unreachable. Unlike with Node, a worker can't make the result another host's Node.
 func (m *Machine) OwnNode(nodes []kube.Node) *kube.Node {
-	named := func(name string) func(kube.Node) bool { return func(n kube.Node) bool { return n.Name == name } }
-	ways := []func(kube.Node) bool{
-		func(n kube.Node) bool { return hasNameOf(n, m.Entry) },
-		func(n kube.Node) bool { return hasAddressOf(n, m.Entry) && (!m.Inspected || n.Name == m.KubeletName()) },
-	}
 	switch {
 	case m.Inspected && m.Entry.IsController():
-		ways = []func(kube.Node) bool{named(m.KubeletName())}
+		return onlyNode(nodes, func(n kube.Node) bool { return n.Name == m.KubeletName() })
 	case m.kubelet.certificate.Node != "":
-		ways = []func(kube.Node) bool{named(m.kubelet.certificate.Node)}
+		return onlyNode(nodes, func(n kube.Node) bool { return n.Name == m.kubelet.certificate.Node })
 	}
-	for _, isOwn := range ways {
-		if own := slices.DeleteFunc(slices.Clone(nodes), func(n kube.Node) bool { return !isOwn(n) }); len(own) == 1 {
-			return &own[0]
-		}
+	return m.listedNode(nodes)
+}
+
+// listedNode returns the Node that the host's entry in the cluster file leads to, or nil.
+func (m *Machine) listedNode(nodes []kube.Node) *kube.Node {
+	return cmp.Or(
+		onlyNode(nodes, func(n kube.Node) bool { return hasNameOf(n, m.Entry) }),
+		onlyNode(nodes, func(n kube.Node) bool { return hasAddressOf(n, m.Entry) && (!m.Inspected || n.Name == m.KubeletName()) }),
+	)
+}
+
+// onlyNode returns nil unless exactly one Node matches.
+func onlyNode(nodes []kube.Node, matches func(kube.Node) bool) *kube.Node {
+	if found := Filter(nodes, matches); len(found) == 1 {
+		return &found[0]
 	}
 	return nil
 }

@@ -43,7 +43,11 @@ func (m *Machine) ObservedWorker(nodes []kube.Node, lb *config.LoadBalancer) hea
 		w.Server, w.CA, w.Bypasses = m.kubelet.server, m.kubelet.ca, m.bypasses(lb)
 	}
 	if n := m.OwnNode(nodes); n != nil {
-		w.Name, w.Node, w.NodeUnlisted = n.Name, n.Name, !IsNodeOf(*n, m.Entry)
+		w.Name, w.Node = n.Name, n.Name
+	}
+	if claimed := m.kubelet.certificate.Node; claimed != "" && claimed != m.Entry.NodeName() {
+		listed := m.listedNode(nodes)
+		w.NodeUnlisted = listed == nil || listed.Name != claimed
 	}
 	return w
 }

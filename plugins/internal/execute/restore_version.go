@@ -52,7 +52,7 @@ func planBinaries(ctx context.Context, cp *controlplane.Scope, file *backup.File
 	if b.wanted.Version, err = chooseVersion(file.K0s, b.wanted, cp.Version(), keep); err != nil {
 		return b, []error{err}
 	}
-	restored := cp.State.Identity().OfBackup(append([]string{file.Fingerprint}, file.Keys.CAs...)...)
+	restored := plan.Backup{CA: file.Fingerprint, Keys: file.Keys.For(file.Fingerprint)}.Identity(cp.State)
 	b.changing = machine.Filter(cp.Hosts(), func(m *machine.Machine) bool {
 		if m.New || !restored.HasCA(caOf(cp, m)) || b.wanted.Version == "" {
 			return false

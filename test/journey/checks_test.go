@@ -1,6 +1,7 @@
 package journey
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,7 +13,7 @@ const appURL = "/api/v1/namespaces/default/services/app:8080/proxy/"
 
 // check checks what has to be true after every task.
 func (j *journey) check() {
-	j.run("kubectl ha status -f cluster.yaml --wait=3m")
+	j.checkStatus()
 	if nodes := strings.Fields(j.run("kubectl get nodes -o 'jsonpath={..metadata.name}'")); !slices.Equal(nodes,
 		slices.Sorted(slices.Values(append(j.members(), worker)))) {
 		j.t.Errorf("the cluster has the Nodes %q, but the controllers are %q", nodes, j.controllers)
@@ -20,6 +21,21 @@ func (j *journey) check() {
 	awaitRepair := j.disableServer(j.pick(balancers()))
 	j.checkApplication()
 	awaitRepair()
+}
+
+// checkStatus also fails for a warning that no task has asked for. A lab's disk is often slow.
+func (j *journey) checkStatus() {
+	var status struct{ Findings []struct{ ID string } }
+	out, err := j.try("kubectl ha status -f cluster.yaml --wait=3m -o json")
+	if err = errors.Join(err, json.Unmarshal([]byte(out), &status)); err != nil {
+		j.t.Fatalf("%v\n%s", err, out)
+	}
+	expected := map[string]bool{"etcd-slow": true, "maintenance": j.inMaintenance != "", "rotation-unfinished": j.rotates}
+	for _, f := range status.Findings {
+		if !expected[f.ID] {
+			j.t.Errorf("ha status has the finding %s:\n%s", f.ID, out)
+		}
+	}
 }
 
 // checkApplication checks that the application has all earlier notes, and adds one.

@@ -39,6 +39,7 @@ type journey struct {
 	inMaintenance string
 	notes         string // what the application's volume should have
 
+	rotates          bool // its keys
 	hasNewerSettings bool // than the backup
 }
 

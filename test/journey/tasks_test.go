@@ -31,10 +31,7 @@ func inOrder(seed uint64) []task {
 		{{"reboot", settled(changes("cat /proc/sys/kernel/random/boot_id", (*journey).allHosts))}},
 		{{"maintenance start", settled((*journey).startMaintenance)}, {"maintenance end", (*journey).endMaintenance}},
 		{{"restart", changes("sha256sum /var/lib/k0s/pki/server.crt", (*journey).members)}},
-		{
-			{"rotate start", settled(changes("sha256sum /var/lib/k0s/pki/ca.key", (*journey).members))},
-			{"rotate finish", (*journey).finishRotation},
-		},
+		{{"rotate start", settled((*journey).startRotation)}, {"rotate finish", (*journey).finishRotation}},
 		{{"backup", (*journey).backUp}},
 		{{"recover --from-backup", (*journey).restore}},
 		{{"recover", (*journey).recoverQuorum}},
@@ -134,8 +131,10 @@ func (j *journey) join(command string) {
 
 func (j *journey) eject(command string) {
 	name := j.pick(j.controllers)
+	balancer, isAllowed := j.pick(balancers()), "grep -qF '\""+j.host(name).Address().String()+"/' /etc/kubectl-ha/lb-helper.json"
+	j.on(balancer, isAllowed)
 	j.run(j.withHosts(command, name) + " --yes")
-	j.on(j.pick(balancers()), "! grep -F '\""+j.host(name).Address().String()+"/' /etc/kubectl-ha/lb-helper.json")
+	j.on(balancer, "! "+isAllowed)
 	j.retire(name)
 }
 
@@ -165,8 +164,20 @@ func (j *journey) endMaintenance(command string) {
 	j.inMaintenance = ""
 }
 
+func (j *journey) startRotation(command string) {
+	j.run("cp kubeconfig leaked")
+	changes("sha256sum /var/lib/k0s/pki/ca.key", (*journey).members)(j, command)
+	j.run("kubectl get nodes --kubeconfig leaked")
+	j.rotates = true
+}
+
 func (j *journey) finishRotation(command string) {
-	says("no longer work")(j, command+" --yes --restart-workloads")
+	j.run(command + " --yes --restart-workloads")
+	_, err := j.try("kubectl get --raw /api --kubeconfig leaked --insecure-skip-tls-verify")
+	if err == nil || !strings.Contains(err.Error(), "You must be logged in") {
+		j.t.Errorf("the API should refuse the previous kubeconfig, but got: %v", err)
+	}
+	j.rotates = false
 }
 
 func (j *journey) backUp(command string) {

@@ -27,8 +27,8 @@ func WarnOfVolumes(ctx context.Context, cp *controlplane.Scope, nodes ...string)
 	}
 	for _, node := range nodes {
 		if volumes := bound[node]; len(volumes) > 0 {
-			cp.Report.Warn(fmt.Sprintf("these PersistentVolumes are bound to Node %s, so their pods stay Pending "+
-				"without that Node: %s", node, strings.Join(volumes, ", ")))
+			cp.Report.Warn(fmt.Sprintf("these PersistentVolumes are bound to Node %s, so their pods can't run "+
+				"anywhere else: %s", node, strings.Join(volumes, ", ")))
 		}
 	}
 }

@@ -3,10 +3,18 @@
 package e2e
 
 import (
+	"crypto/rand"
+	"crypto/rsa"
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"testing"
+	"time"
+
+	"k8s.io/client-go/util/keyutil"
+
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 )
 
 // apiUser runs test/lab/apiuser on a worker, and registers its aggregated API. The lab has no kube-proxy, so they use the
@@ -28,8 +36,8 @@ const apiUser = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: apiuse
   group: lab.example.com, version: v1, groupPriorityMinimum: 100, versionPriority: 100, insecureSkipTLSVerify: true,
   service: {namespace: default, name: apiuser, port: 8443}}}`
 
-// TestBenchRotate replaces all keys twice, and then begins a third rotation and goes back. The load's clients get the
-// kubeconfig from before each command.
+// TestBenchRotate replaces all keys twice, and then begins a third rotation and goes back. The last two have the user's own
+// CAs. The load's clients get the kubeconfig from before each command.
 func TestBenchRotate(t *testing.T) {
 	workers := []string{worker1, worker2}
 	s := newSite(t, append([]string{"guide", secondBalancer}, workers...)...)
@@ -42,29 +50,26 @@ func TestBenchRotate(t *testing.T) {
 	s.deployAPIUser()
 	s.checkUpdated()
 	sent := 0
-	rotate := func(args ...string) {
-		sent += s.underLoadAt(s.virtualAddress(), func() { s.ha(haRotate, 0, args...) }).Requests
-		s.checkKeyUsers()
-	}
-	for range 2 {
+	underLoad := func(act func()) { sent += s.underLoadAt(s.virtualAddress(), act).Requests }
+	for _, flags := range [][]string{nil, s.supplyCA("acme")} {
 		old := s.keepCredentials()
-		rotate("start")
+		underLoad(func() { s.rotate(2, "start", flags...) })
 		old.check(true)
 		s.says(s.status(0, "-f", "cluster.yaml"), "default/apiuser-")
 		s.says(s.ha(haRotate, 3, "finish"), "default/apiuser-", "--restart-workloads")
-		rotate("finish", "--restart-workloads")
+		underLoad(func() { s.rotate(1, "finish", "--restart-workloads") })
 		old.check(false)
 		s.checkRotated(guide...)
 	}
+	s.says(s.ha(haRotate, 3, "start"), "--ca-dir")
 
 	// Only clients with the old keys outlast both commands.
 	old, aborted := s.keepCredentials(), credentials{}
-	sent += s.underLoadAt(s.virtualAddress(), func() {
-		s.ha(haRotate, 0, "start")
+	underLoad(func() {
+		s.rotate(2, "start", s.supplyCA("acme 2")...)
 		aborted = s.keepCredentials()
-		s.ha(haRotate, 0, "abort")
-	}).Requests
-	s.checkKeyUsers()
+		s.rotate(2, "abort")
+	})
 	old.check(true)
 	aborted.check(false)
 	s.checkRotated(guide...)
@@ -88,13 +93,50 @@ func (s *site) deployAPIUser() {
 	s.sh(worker1, ": >/srv/apiuser/results")
 }
 
-// checkKeyUsers checks kubectl logs and the aggregated API on each API server, and that the syncer repairs HAProxy.
+// supplyCA creates a Kubernetes CA of the user's own, and returns the flags for it.
+func (s *site) supplyCA(name string) []string {
+	signer, err := rsa.GenerateKey(rand.Reader, 2048)
+	s.must(err)
+	key, err := keyutil.MarshalPrivateKeyToPEM(signer)
+	s.must(err)
+	certificate, err := pki.NewAuthority(name, key, time.Now(), 10*365*24*time.Hour)
+	s.must(err)
+	folder := s.t.TempDir()
+	s.must(os.WriteFile(folder+"/ca.key", key, 0o600))
+	s.must(os.WriteFile(folder+"/ca.crt", certificate, 0o600))
+	return []string{"--ca-dir", folder}
+}
+
+// rotate runs a subcommand with a number of phases. Each one restarts all controllers. The command is paused while the test
+// checks the result of a phase, so a later step can't repair that.
+func (s *site) rotate(phases int, subcommand string, flags ...string) {
+	previous, checked := "", 0
+	r := s.follow(haRotate, func(moment string) bool {
+		if step, _, _ := strings.Cut(moment, ":"); step != previous {
+			if previous == "verify-kubelets" {
+				s.checkKeyUsers()
+				checked++
+			}
+			s.t.Log(time.Now().Format(time.TimeOnly), step)
+			previous = step
+		}
+		return false
+	}, append([]string{subcommand, "--yes"}, flags...)...)
+	if r.code != 0 || checked != phases {
+		s.t.Fatalf("exit code %d after %d of %d phases", r.code, checked, phases)
+	}
+	s.checkKeyUsers()
+	s.setMaintenance(guide[1]) // the syncer has to undo that
+	s.awaitState(guide[1], "UP")
+	s.checkUpdated()
+}
+
+// checkKeyUsers checks kubectl logs and the aggregated API on each API server.
 func (s *site) checkKeyUsers() {
+	start := time.Now()
 	for _, name := range guide {
 		s.awaitCommand(name, "k0s kubectl logs deployment/apiuser | grep started")
 		s.awaitCommand(name, "k0s kubectl get --raw /apis/lab.example.com/v1 | grep APIResourceList")
 	}
-	s.setMaintenance(guide[1])
-	s.awaitState(guide[1], "UP")
-	s.checkUpdated()
+	s.t.Logf("checked kubectl logs and the aggregated API in %.1f s", time.Since(start).Seconds())
 }

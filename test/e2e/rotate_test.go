@@ -87,7 +87,7 @@ END`)
 	s.must(os.Link(s.path("kubeconfig"), s.path("old-kubeconfig"))) // commands replace the file
 	s.says(s.ha(haRotate, 0, "finish"), "No rotation")
 
-	s.sh(worker2, "echo precious >/var/lib/k0s/kubelet/data && sync")
+	s.sh(worker2, "cd /var/lib/k0s && echo precious >kubelet/data && tar -cf /root/retired.tar kubelet.conf kubelet/pki && sync")
 	s.must(s.host(worker2).Kill(t.Context()))
 	s.awaitFinding(health.HostDown)
 	s.killedAt("trust-keys: draining its", haRotate, "start", "--yes", "--encryption-key")
@@ -114,6 +114,15 @@ END`)
 	old.check(false)
 	s.survive(incident{finding: health.KubeletOutdated, cause: each((*lab.Host).Start, worker2), then: on("grep precious /var/lib/k0s/kubelet/data", worker2)})
 	s.checkRotated(left...)
+
+	// It has its retired certificate again, but this time no Node with its address shows that it's honest.
+	s.sh(worker2, "systemctl stop k0sworker && tar -xf /root/retired.tar -C /var/lib/k0s && systemctl start k0sworker")
+	s.sh(joiner, "k0s kubectl delete node "+worker2)
+	s.says(s.apply(1), "hostname: "+worker2)
+	access := "ssh: {address: " + s.host(worker2).Address().String() + ","
+	s.editFile(access, "hostname: "+worker2+"\n      "+access)
+	s.apply(0)
+	s.awaitFinding("")
 	s.sh(joiner, "k0s kubectl get secret precious && ! grep leaked /etc/k0s/encryption.yaml && ! k0s token list | grep controller")
 
 	for _, backup := range []string{"during.tar.gz", "before.tar.gz"} {

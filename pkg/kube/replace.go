@@ -17,26 +17,35 @@ import (
 const evictionInterval = time.Second
 
 // ReplacePods evicts pods with the same owner, a tenth at a time, and waits until as many are ready as before. Evictions
-// respect PodDisruptionBudgets. The timeout applies to each batch.
-func (c *Cluster) ReplacePods(ctx context.Context, pods []OutdatedPod, timeout time.Duration) error {
+// respect PodDisruptionBudgets. The timeout applies to each batch. While it waits, it calls waiting with the reason.
+func (c *Cluster) ReplacePods(ctx context.Context, pods []OutdatedPod, timeout time.Duration, waiting func(string)) error {
 	for batch := range slices.Chunk(pods, max(1, len(pods)/10)) {
-		if err := c.replaceBatch(ctx, batch, timeout); err != nil {
+		if err := c.replaceBatch(ctx, batch, timeout, waiting); err != nil {
 			return fmt.Errorf("restarting the pod %s: %w", batch[0], err)
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) replaceBatch(ctx context.Context, batch []OutdatedPod, timeout time.Duration) error {
+func (c *Cluster) replaceBatch(ctx context.Context, batch []OutdatedPod, timeout time.Duration, waiting func(string)) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("timed out after %s", timeout))
 	defer cancel()
+	await := func(p OutdatedPod, condition func(context.Context) error) error {
+		return Wait(ctx, evictionInterval, func(ctx context.Context) error {
+			err := condition(ctx)
+			if err != nil {
+				waiting(p.Name + ": " + err.Error())
+			}
+			return err
+		})
+	}
 	before, _, err := c.siblings(ctx, batch[0])
 	if err != nil {
 		return err
 	}
 	for _, p := range batch {
 		eviction := &policyv1.Eviction{ObjectMeta: metav1.ObjectMeta{Namespace: p.Namespace, Name: p.Name}}
-		if err := Wait(ctx, evictionInterval, func(ctx context.Context) error {
+		if err := await(p, func(ctx context.Context) error {
 			if err := c.Client.CoreV1().Pods(p.Namespace).EvictV1(ctx, eviction); !apierrors.IsNotFound(err) {
 				return err
 			}
@@ -45,7 +54,7 @@ func (c *Cluster) replaceBatch(ctx context.Context, batch []OutdatedPod, timeout
 			return err
 		}
 	}
-	return Wait(ctx, evictionInterval, func(ctx context.Context) error {
+	return await(batch[0], func(ctx context.Context) error {
 		ready, problem, err := c.siblings(ctx, batch[0])
 		if err == nil && ready < before {
 			err = errors.New("its replacement isn't ready" + problem)

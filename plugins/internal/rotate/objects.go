@@ -78,7 +78,7 @@ func RestartPods(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster, p
 	return host.Each(ctx, slices.Collect(maps.Values(workloads)), mostWorkloads, func(ctx context.Context, pods []kube.OutdatedPod) error {
 		line := cp.Report.Host(pods[0].Workload)
 		line.Update("replacing its pods")
-		if err := k.ReplacePods(ctx, pods, cp.Timeout); err != nil {
+		if err := k.ReplacePods(ctx, pods, cp.Timeout, line.Update); err != nil {
 			return fmt.Errorf("%w: fix that, and run the same command again", err)
 		}
 		line.Done("restarted")

@@ -22,6 +22,7 @@ import (
 const apiUser = `{apiVersion: apps/v1, kind: Deployment, metadata: {name: apiuser}, spec: {selector: {matchLabels: {app: apiuser}}, template: {
   metadata: {labels: {app: apiuser}},
   spec: {
+    securityContext: {runAsUser: 0}, # the pause image has a user that can't write the results
     nodeName: %[1]s, hostNetwork: true, volumes: [{name: lab, hostPath: {path: /srv/apiuser}}],
     containers: [{
       name: apiuser, image: "%[3]s", command: [/lab/apiuser, "https://%[4]s:6443", /lab/results],

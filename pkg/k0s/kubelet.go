@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"time"
 
+	"k8s.io/client-go/util/cert"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 )
@@ -50,13 +52,32 @@ func credentialsFile(kubeconfig []byte) (string, error) {
 	return string(match[1]), nil
 }
 
-// KubeletCredentials returns the client certificate and key that a kubelet's kubeconfig names, in PEM.
-func (n *Instance) KubeletCredentials(ctx context.Context, kubeconfig []byte) ([]byte, error) {
+// signChallenge also answers the pki.Challenge in $1, if it can. It prefers /dev/shm, because the disk may be full.
+const signChallenge = printCertificates + `
+folder=$(mktemp -d -p /dev/shm || mktemp -d) || exit 0
+trap 'rm -r -- "$folder"' EXIT
+trap 'exit 1' HUP INT TERM PIPE
+printf %s "$1" >"$folder/challenge.pub"
+` + printKey + ` | ssh-keygen -q -P '' -s /dev/stdin -I kubectl-ha "$folder/challenge.pub" || exit 0
+cat "$folder/challenge-cert.pub"`
+
+// ChallengeKubelet returns the client certificate that a kubelet's kubeconfig names, or nil if that's missing. It also
+// reports whether the host has proved that it has the key. Every kubelet can read the certificates of the others.
+func ChallengeKubelet(ctx context.Context, conn Querier, kubeconfig []byte) (_ *x509.Certificate, hasKey bool, err error) {
 	file, err := credentialsFile(kubeconfig)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	return n.Conn.ReadFile(ctx, file)
+	challenge, err := pki.NewChallenge()
+	if err != nil {
+		return nil, false, err
+	}
+	out, err := conn.Query(ctx, shell.Script(signChallenge, string(challenge)).With("path", file))
+	chain, invalid := cert.ParseCertsPEM([]byte(out))
+	if err != nil || invalid != nil {
+		return nil, false, err
+	}
+	return chain[0], challenge.Verify(chain[0], []byte(out)), nil
 }
 
 // authorityPattern matches the line with the CA in a kubeconfig from k0s. Its group is the indentation.
@@ -77,6 +98,9 @@ func (n *Instance) SetKubeletAuthority(ctx context.Context, ca []byte) error {
 const printCertificates = shell.FileFunctions + `open_file "$path" || exit 0
 sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' <&3`
 
+// printKey is for pipes and files on the host. A kubelet's key never leaves it.
+const printKey = `sed -n '/^-----BEGIN .*PRIVATE KEY-/,/^-----END /p' "$opened"`
+
 // replaceCertificate keeps the key in the file $path, and the link to it, which the kubelet needs.
 const replaceCertificate = shell.FileFunctions + `set -e
 open_file "$path"
@@ -84,7 +108,7 @@ begin_file
 umask 077
 [ "$(sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' "$opened")" = "$previous" ] ||
 	fail "the kubelet has just replaced its key: try again"
-{ printf %s "$certificate"; sed -n '/^-----BEGIN .*PRIVATE KEY-/,/^-----END /p' "$opened"; } >"$part"
+{ printf %s "$certificate"; ` + printKey + `; } >"$part"
 end_file`
 
 // KubeletCertificate returns the kubelet's client certificate, without its key.

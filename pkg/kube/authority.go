@@ -62,13 +62,11 @@ type NodeCertificate struct {
 	Expires time.Time
 }
 
-// CertifiedNode parses a kubelet's certificate and key, even if they've expired. The result is zero unless the key
-// matches, the CA has signed the certificate, and that has a valid name for a Node. With a join token, a host can get a
-// certificate for any name.
-func CertifiedNode(credentials, ca []byte) NodeCertificate {
-	certificate := certified(credentials, credentials, ca)
+// CertifiedNode reads a kubelet's certificate, even if it has expired. The result is zero unless the CA has signed it, and
+// it has a valid name for a Node. With a join token, a host can get a certificate for any name.
+func CertifiedNode(certificate *x509.Certificate, ca []byte) NodeCertificate {
 	name, found := strings.CutPrefix(certificate.Subject.CommonName, "system:node:")
-	if !found || len(validation.IsDNS1123Subdomain(name)) > 0 {
+	if !found || len(validation.IsDNS1123Subdomain(name)) > 0 || !signedBy(certificate, ca) {
 		return NodeCertificate{}
 	}
 	return NodeCertificate{Node: name, Expires: certificate.NotAfter}
@@ -89,13 +87,17 @@ func CertifiesAdmin(kubeconfig []byte, ca string) bool {
 // certified parses a certificate. It's empty unless the key matches, and the CA has signed it.
 func certified(certificate, key, ca []byte) *x509.Certificate {
 	pair, err := tls.X509KeyPair(certificate, key)
-	block, _ := pem.Decode(ca)
-	if err != nil || block == nil {
-		return &x509.Certificate{}
-	}
-	issuer, err := x509.ParseCertificate(block.Bytes)
-	if err != nil || pair.Leaf.CheckSignatureFrom(issuer) != nil {
+	if err != nil || !signedBy(pair.Leaf, ca) {
 		return &x509.Certificate{}
 	}
 	return pair.Leaf
+}
+
+func signedBy(certificate *x509.Certificate, ca []byte) bool {
+	block, _ := pem.Decode(ca)
+	if block == nil {
+		return false
+	}
+	issuer, err := x509.ParseCertificate(block.Bytes)
+	return err == nil && certificate.CheckSignatureFrom(issuer) == nil
 }

@@ -43,6 +43,12 @@ func TestWorkerCannotChooseWhatIsRemoved(t *testing.T) {
 		"host forges a certificate": {first, func(w *workers) {
 			machinetest.NewAuthority(t).Certify(w.w1, "w2")
 		}, false, "w1", first},
+		"host has another's certificate, but not its key": {first, func(w *workers) {
+			const end = "-----END CERTIFICATE-----"
+			certificate, _, _ := strings.Cut(w.w2.Files[machinetest.KubeletFile], end)
+			_, key, _ := strings.Cut(w.w1.Files[machinetest.KubeletFile], end)
+			w.w1.Files[machinetest.KubeletFile] = certificate + end + key
+		}, false, "w1", first},
 		"host has joined another cluster with the same name": {"w1", func(w *workers) {
 			other := machinetest.NewAuthority(t)
 			w.JoinWorker(first, "https://10.10.4.10:6443", other.PEM)

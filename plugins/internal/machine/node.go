@@ -3,10 +3,7 @@ package machine
 import (
 	"cmp"
 	"context"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net/netip"
 	"slices"
 	"strings"
@@ -24,13 +21,16 @@ import (
 
 // readCertificate finds the Node that the host has the credentials for. Without them, it stays unknown.
 func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
-	credentials, err := m.K0s.KubeletCredentials(ctx, kubeconfig)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	certificate, hasKey, err := k0s.ChallengeKubelet(ctx, m.Conn, kubeconfig)
+	if certificate == nil {
+		m.kubelet.lostCertificate = err == nil
 		return
 	}
-	block, _ := pem.Decode(credentials)
-	m.kubelet.certificate, m.kubelet.lostCertificate = kube.CertifiedNode(credentials, ca), block == nil
-	m.kubelet.otherIssuer = block != nil && m.kubelet.certificate.Node == ""
+	certified := kube.CertifiedNode(certificate, ca)
+	m.kubelet.otherIssuer = certified.Node == ""
+	if hasKey {
+		m.kubelet.certificate = certified
+	}
 }
 
 // InspectKubelet reads the certificate of a controller's kubelet, if its service runs one. That's only needed for repairs,

@@ -108,6 +108,9 @@ func (h *Conn) Query(ctx context.Context, script shell.Command) (string, error) 
 // Output runs a command.
 func (h *Conn) Output(_ context.Context, script shell.Command, _ io.Reader) (string, error) {
 	command := script.String()
+	if strings.Contains(command, "challenge.pub") {
+		return h.signChallenge(command)
+	}
 	if file, looks := strings.CutPrefix(command, "if [ -e "); looks {
 		file, _, _ = strings.Cut(file, " ]")
 		if h.Has(file) {

@@ -18,6 +18,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/crypto/ssh"
+
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/host"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -268,10 +270,34 @@ users: [{name: k0s, user: {client-certificate-data: %s, client-key-data: %s}}]
 `, encode(ca), encode(certificate), encode(key))
 }
 
+// KubeletFile has a kubelet's client certificate, followed by its key.
+const KubeletFile = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem"
+
 // Certify gives the kubelet of a joined worker the credentials for a Node.
 func (a *Authority) Certify(h *Conn, node string) {
 	certificate, key := a.credentials(pkix.Name{CommonName: "system:node:" + node})
-	const path, kubeconfig = "/var/lib/k0s/kubelet/pki/kubelet-client-current.pem", "/var/lib/k0s/kubelet.conf"
-	h.Files[path] = certificate + key
-	h.Files[kubeconfig] = strings.Replace(h.Files[kubeconfig], "user: {}", "user:\n    client-certificate: "+path, 1)
+	const kubeconfig = "/var/lib/k0s/kubelet.conf"
+	h.Files[KubeletFile] = certificate + key
+	h.Files[kubeconfig] = strings.Replace(h.Files[kubeconfig], "user: {}", "user:\n    client-certificate: "+KubeletFile, 1)
+}
+
+// signChallenge answers k0s.ChallengeKubelet, like ssh-keygen.
+func (h *Conn) signChallenge(script string) (string, error) {
+	credentials, _ := h.content(KubeletFile)
+	certificate, key := pem.Decode(credentials)
+	if certificate == nil {
+		return "", nil
+	}
+	_, challenge, _ := strings.Cut(script, "set -- '")
+	public, _, _, _, err := ssh.ParseAuthorizedKey([]byte(challenge))
+	if err != nil {
+		return "", err
+	}
+	signer, err := ssh.ParsePrivateKey(key)
+	if err != nil {
+		return "", err
+	}
+	signed := &ssh.Certificate{Key: public, ValidBefore: ssh.CertTimeInfinity}
+	err = signed.SignCert(rand.Reader, signer)
+	return string(pem.EncodeToMemory(certificate)) + string(ssh.MarshalAuthorizedKey(signed)), err
 }

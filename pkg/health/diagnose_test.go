@@ -515,6 +515,12 @@ func situations() []situation {
 		{"the syncer runs", "", func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Second) }},
 		{"the syncer was only enabled in the file", SyncerDown, func(s healthy) { s.Settings.Syncer = true }},
 		{"the syncer has stopped", SyncerDown, func(s healthy) { s.addSyncer(kube.SyncerSuccess, time.Hour) }},
+		{"the syncer's only Node is down", KubeletExpired, func(s healthy) {
+			s.failEtcd(0)
+			s.Controllers[0].Node, s.Controllers[0].Kubelet = "cp1", kube.NodeCertificate{Node: "cp1", Expires: s.Now().Add(-day)}
+			s.Objects.Nodes = []kube.Node{{Name: "cp1", MayRunSyncer: true}}
+			s.addSyncer(kube.SyncerSuccess, time.Hour)
+		}},
 		{"the syncer fails", SyncerFailing, func(s healthy) { s.addSyncer("error", 0) }},
 		{"a backup is late", "", func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-day)} }},
 		{"backups are missing", BackupMissing, func(s healthy) { s.object("cp1").Backup = kube.Backup{Every: day / 2, Last: s.Now().Add(-2 * day)} }},

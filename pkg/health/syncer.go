@@ -35,7 +35,7 @@ func (d *diagnosis) syncerRows() []Row {
 		return []Row{row}
 	case !objects.SyncerRenewed.IsZero() && age > maxLeaseAge: // so the statuses are outdated
 		row.Summary, row.Degraded = "not running; last seen "+ago(age), true
-		if d.writable() {
+		if d.writable() && !d.explainsSyncerNodes() {
 			row.add(finding(SyncerDown, Problem, "", "the syncer isn't running, or can't reach the API").
 				detail("HAProxy keeps its current backend servers.").
 				fix(run("To install it again", d.Selection.Command("apply")...)).
@@ -57,6 +57,12 @@ func (d *diagnosis) syncerRows() []Row {
 	}
 	row.Summary += "; last change " + ago(d.Now().Sub(last))
 	return []Row{row}
+}
+
+// explainsSyncerNodes reports whether all Nodes that may run the syncer are down, for causes that have their own findings.
+func (d *diagnosis) explainsSyncerNodes() bool {
+	nodes := slices.DeleteFunc(slices.Clone(d.Objects.Nodes), func(n kube.Node) bool { return !n.MayRunSyncer })
+	return len(nodes) > 0 && !slices.ContainsFunc(nodes, func(n kube.Node) bool { return n.Ready || !d.isExplained(n.Name) })
 }
 
 // explainsSyncer reports whether the syncer only sees what another finding already says.

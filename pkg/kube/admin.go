@@ -112,11 +112,17 @@ func WriteKubeconfig(path string, content *clientcmdapi.Config) error {
 	})
 }
 
+// Rekeyed is a kubeconfig that has got another CA.
+type Rekeyed struct {
+	*clientcmdapi.Config
+	OutdatedUsers []string // those that keep a certificate from the previous CA
+}
+
 // RekeyedKubeconfigs returns the new content of the files that have a cluster with another CA than a controller's
 // kubeconfig. They get its CA, and their copies of k0s's admin certificate get its credentials. isOurs selects the
 // clusters, by the fingerprint of their CA and the URL of their server. It writes nothing.
 func RekeyedKubeconfigs(files []string, kubeconfig []byte,
-	isOurs func(ca, server string) bool) (map[string]*clientcmdapi.Config, error) {
+	isOurs func(ca, server string) bool) (map[string]Rekeyed, error) {
 	from, err := parseAccess(kubeconfig)
 	if err != nil {
 		return nil, err
@@ -125,14 +131,15 @@ func RekeyedKubeconfigs(files []string, kubeconfig []byte,
 	if err != nil {
 		return nil, err
 	}
-	changed := map[string]*clientcmdapi.Config{}
+	changed := map[string]Rekeyed{}
 	for file, config := range readKubeconfigs(files) {
+		outdated := map[string]bool{}
 		for name, cluster := range config.Clusters {
 			previous := cluster.CertificateAuthorityData
 			if ca, err := Fingerprint(previous); err != nil || ca == present || !isOurs(ca, cluster.Server) {
 				continue
 			}
-			cluster.CertificateAuthorityData, changed[file] = from.ca, config
+			cluster.CertificateAuthorityData = from.ca
 			for _, context := range config.Contexts {
 				user := config.AuthInfos[context.AuthInfo]
 				if context.Cluster != name || user == nil {
@@ -140,8 +147,11 @@ func RekeyedKubeconfigs(files []string, kubeconfig []byte,
 				}
 				if _, isAdmin := AdminExpiry(user.ClientCertificateData, user.ClientKeyData, previous); isAdmin {
 					user.ClientCertificateData, user.ClientKeyData = from.certificate, from.key
+				} else if certified(user.ClientCertificateData, user.ClientKeyData, previous).Raw != nil {
+					outdated[context.AuthInfo] = true
 				}
 			}
+			changed[file] = Rekeyed{config, slices.Sorted(maps.Keys(outdated))}
 		}
 	}
 	return changed, nil

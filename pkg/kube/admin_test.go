@@ -107,6 +107,9 @@ func TestOnlyOurClusterAndItsAdminGetNewKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if got := changed[file].OutdatedUsers; len(got) != 1 || got[0] != "anna" {
+		t.Errorf("the outdated users are %q", got)
+	}
 	for name, want := range map[string][2]bool{"ours": {true, true}, "anna": {true, false}, "copy": {false, false}} {
 		if got := [2]bool{
 			bytes.Equal(changed[file].Clusters[name].CertificateAuthorityData, newCA),

@@ -206,7 +206,7 @@ func (e *Executor) rekeyKubeconfigs() step.Step {
 		return cp.State.Identity().HasCA(ca) && !cp.State.SignsWith(ca) &&
 			(isAPIServer(server, cp.File.LoadBalancer) || slices.ContainsFunc(cp.All.Listed, isEntry))
 	}
-	find := func(ctx context.Context) (map[string]*clientcmdapi.Config, error) {
+	find := func(ctx context.Context) (map[string]kube.Rekeyed, error) {
 		if !cp.State.HasRotated() {
 			return nil, nil
 		}
@@ -226,11 +226,15 @@ func (e *Executor) rekeyKubeconfigs() step.Step {
 		Run: func(ctx context.Context) error {
 			changed, err := find(ctx)
 			for _, file := range slices.Sorted(maps.Keys(changed)) {
-				if err := kube.WriteKubeconfig(file, changed[file]); err != nil { // the cluster doesn't depend on it
+				if err := kube.WriteKubeconfig(file, changed[file].Config); err != nil { // the cluster doesn't depend on it
 					cp.Report.Warn(fmt.Sprintf("writing %s: %v: get a new one with `kubectl ha kubeconfig -f FILE`", file, err))
 					continue
 				}
-				cp.Report.Host(file).Done("has the present keys")
+				cp.Report.Host(file).Done("has the present CA")
+				for _, user := range changed[file].OutdatedUsers {
+					cp.Report.Warn(fmt.Sprintf("the user %s in %s still has a certificate from the previous CA: create a new "+
+						"one with `k0s kubeconfig create` on a controller", user, file))
+				}
 			}
 			return err
 		},

@@ -105,7 +105,8 @@ func runsSince(pod *corev1.Pod, condition func(time.Time) bool) bool {
 
 func outdatedPod(pod *corev1.Pod) OutdatedPod {
 	p := OutdatedPod{Namespace: pod.Namespace, Name: pod.Name, Node: pod.Spec.NodeName}
-	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind != "Job" { // a Job would lose its work
+	replacing := []string{"ReplicaSet", "StatefulSet", "DaemonSet", "ReplicationController"} // others may lose their work
+	if owner := metav1.GetControllerOf(pod); owner != nil && slices.Contains(replacing, owner.Kind) {
 		p.Owner, p.Workload = owner.UID, pod.Namespace+"/"+owner.Name
 	}
 	p.LocalData = slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.EmptyDir != nil })

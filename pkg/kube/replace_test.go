@@ -19,11 +19,21 @@ import (
 func readyReplica(name string) *corev1.Pod {
 	return &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "shop", Name: name, OwnerReferences: []metav1.OwnerReference{{UID: "web", Controller: new(true)}},
+			Namespace: "shop", Name: name, OwnerReferences: []metav1.OwnerReference{{Kind: "ReplicaSet", UID: "web", Controller: new(true)}},
 		},
 		Status: corev1.PodStatus{
 			Phase: corev1.PodRunning, Conditions: []corev1.PodCondition{{Type: corev1.PodReady, Status: corev1.ConditionTrue}},
 		},
+	}
+}
+
+func TestOnlyReplicasCountAsReplaceable(t *testing.T) {
+	for kind, want := range map[string]bool{"StatefulSet": true, "Job": false, "Workflow": false, "Node": false} {
+		pod := readyReplica("a")
+		pod.OwnerReferences[0].Kind = kind
+		if got := outdatedPod(pod).Owner != ""; got != want {
+			t.Errorf("%s: got %t", kind, got)
+		}
 	}
 }
 

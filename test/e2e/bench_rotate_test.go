@@ -14,6 +14,7 @@ import (
 
 	"k8s.io/client-go/util/keyutil"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 )
 
@@ -56,8 +57,7 @@ func TestBenchRotate(t *testing.T) {
 		old := s.keepCredentials()
 		underLoad(func() { s.rotate(2, "start", flags...) })
 		old.check(true)
-		s.says(s.status(0, "-f", "cluster.yaml"), "default/apiuser-")
-		s.says(s.ha(haRotate, 3, "finish"), "default/apiuser-", "--restart-workloads")
+		s.checkWhatBlocksFinish()
 		underLoad(func() { s.rotate(1, "finish", "--restart-workloads") })
 		old.check(false)
 		s.checkRotated(guide...)
@@ -80,6 +80,22 @@ func TestBenchRotate(t *testing.T) {
 	if t.Logf("%d requests in all", sent); sent < 20_000 {
 		t.Error("that's too few")
 	}
+}
+
+// checkWhatBlocksFinish tries to finish with an outdated pod, with a Node that isn't in the file, and against a budget.
+func (s *site) checkWhatBlocksFinish() {
+	s.says(s.status(0, "-f", "cluster.yaml"), "default/apiuser-")
+	complete, err := os.ReadFile(s.path("cluster.yaml"))
+	s.must(err)
+	_, err = config.RemoveHost(s.path("cluster.yaml"), s.ssh("root", worker2))
+	s.must(err)
+	s.says(s.ha(haRotate, 3, "finish"), "default/apiuser-", "--restart-workloads", worker2)
+	s.must(os.WriteFile(s.path("cluster.yaml"), complete, 0o600))
+
+	s.sh(guide[0], "k0s kubectl create pdb apiuser --selector=app=apiuser --min-available=1")
+	s.awaitCommand(guide[0], "k0s kubectl get pdb apiuser -o yaml | grep observedGeneration")
+	s.says(s.ha(haRotate, 1, "finish", "--restart-workloads", "--timeout=15s"), "disruption budget")
+	s.sh(guide[0], "k0s kubectl delete pdb apiuser")
 }
 
 func (s *site) deployAPIUser() {

@@ -56,7 +56,7 @@ func (s *Snapshot) NodeRival(w Worker) string {
 	switch {
 	case s.knowsNodes() && d.isControllerNode(name):
 		return "a controller"
-	case d.node(name).Ready && !s.Retired(w.CA): // after a restore, that status is the backup's
+	case d.node(name).Ready && !s.HasRetiredKeys(w): // after a restore, that status is the backup's
 		return "a kubelet that's ready"
 	}
 	return ""
@@ -80,9 +80,13 @@ func (d *diagnosis) expiredOwnKubelet(c Controller) *Finding {
 // lostCertificate has a fix in which the kubelet joins again. We can't issue a certificate, because only the previous one
 // proves which Node belongs to a host.
 func lostCertificate(h Host, rejoin Action) Finding {
-	remove := runOn(h.Name, "To let it request a new one", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
 	return finding(FileMissing, Problem, h.Name, "the kubelet can't start again on "+theHosts+", because its certificate is "+
-		"missing or damaged").detail("If the kubelet has its own disk, first check that it's mounted.").fix(remove, rejoin)
+		"missing or damaged").detail("If the kubelet has its own disk, first check that it's mounted.").
+		fix(removeCredentials(h), rejoin)
+}
+
+func removeCredentials(h Host) Action {
+	return runOn(h.Name, "To let it request a new one", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
 }
 
 func (d *diagnosis) missingNode(h Host) Finding {

@@ -52,6 +52,13 @@ func (s *Snapshot) Retired(ca string) bool {
 	return s.HasRotated() && s.Identity().HasCA(ca) && !s.Accepts(ca)
 }
 
+// HasRetiredKeys reports whether a worker has missed a rotation or a restore. While the cluster had two CAs, its kubelet
+// may have trusted one, and got a certificate from the other.
+func (s *Snapshot) HasRetiredKeys(w Worker) bool {
+	overlaps := func(c Controller) bool { return c.Keys.Overlaps() }
+	return s.Retired(w.CA) || w.OtherIssuer && s.HasRotated() && s.SignsWith(w.CA) && !slices.ContainsFunc(s.keyHolders(), overlaps)
+}
+
 // Rotation returns the rotation that's in progress, or nil. How far it has come differs between controllers.
 func (s *Snapshot) Rotation() *k0s.Rotation {
 	for _, c := range s.keyHolders() {

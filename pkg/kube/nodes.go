@@ -58,8 +58,9 @@ type Node struct {
 	// AwaitsRestart says that its kubelet may not have the controllers' current settings; see MarkForRestart.
 	AwaitsRestart bool `json:",omitempty"`
 
-	Labels map[string]string `json:"-"`
-	Taints []corev1.Taint    `json:"-"`
+	KubeletPort uint16            `json:"-"`
+	Labels      map[string]string `json:"-"`
+	Taints      []corev1.Taint    `json:"-"`
 }
 
 // Responds reports whether the kubelet is known to run.
@@ -174,6 +175,7 @@ func NodeOf(n *corev1.Node) Node {
 		Zone:          n.Labels[corev1.LabelTopologyZone],
 		Version:       n.Status.NodeInfo.KubeletVersion,
 		MachineID:     n.Status.NodeInfo.MachineID,
+		KubeletPort:   uint16(n.Status.DaemonEndpoints.KubeletEndpoint.Port),
 		BootID:        n.Status.NodeInfo.BootID,
 		Cordoned:      n.Spec.Unschedulable,
 		Created:       n.CreationTimestamp.Time,

@@ -131,8 +131,9 @@ type RestartEarlyPods struct{ noEffect }
 // Describe implements Action.
 func (RestartEarlyPods) Describe() Description {
 	const pods = "konnectivity's agents, metrics-server and the syncer"
+	const text = "The pods of %s will restart, unless they have both CAs. That briefly interrupts kubectl top."
 	return Description{ID: "restart-early-pods", Title: "Restart the pods that need them", Consequences: []Consequence{
-		{Restarts, "The pods of %s will restart, unless they have both CAs.", []Host{{ID: pods, Name: pods}}},
+		{Restarts, text, []Host{{ID: pods, Name: pods}}},
 	}}
 }
 
@@ -161,7 +162,7 @@ type SwitchKubelets struct {
 
 // Describe implements Action.
 func (a SwitchKubelets) Describe() Description {
-	return a.describe("switch-kubelets", "Switch the kubelets' keys", RestartKubelets{On: a.On}.Describe().Consequences...)
+	return a.describe("switch-kubelets", "Switch the kubelets' keys", kubeletRestart(a.Hosts))
 }
 
 func (a SwitchKubelets) effect(p prediction) {
@@ -237,6 +238,8 @@ func (DeleteJoinTokens) Describe() Description {
 type VerifyRevoked struct {
 	noEffect
 	Kept string // the CA of the other set
+	// AllowUnreachable says that a kubelet that doesn't respond only causes a warning.
+	AllowUnreachable bool
 }
 
 // Describe implements Action.

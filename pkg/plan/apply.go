@@ -340,13 +340,13 @@ func remainingDifferences(s *health.Snapshot, last Stage) []error {
 	for _, w := range s.Workers {
 		_, hasNode := s.NodeOf(w.Host)
 		reason, isOutdated := "", outdated(s, w.Host)
-		switch {
+		switch badClaim := checkClaim(s, w); {
 		case w.Leaving:
 			reason = w.ID + " stays in the cluster until the new workers have joined"
 		case w.SSH != nil:
 			reason = w.SSH.Text
-		case checkClaim(s, w) != nil:
-			reason = ReasonOf(checkClaim(s, w))
+		case badClaim != nil:
+			reason = ReasonOf(badClaim)
 		case w.Drift.BadVersion != nil:
 			reason = w.Drift.BadVersion.Text
 		case s.WorkerOutOfService(w) && (isOutdated || w.Bypasses):

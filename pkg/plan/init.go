@@ -97,7 +97,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 	// out of service, or whose Node a retired certificate names. In these cases, the rest is another stage.
 	membersUnknown := seed.Stored != nil && len(otherVoters(controllers, seed.Stored.Members)) > 0
 	workersUnknown := s.Objects.Unknown != nil && hasCA(seed) &&
-		slices.ContainsFunc(workers, func(w worker) bool { return isStopped(w) || s.Retired(w.CA) })
+		slices.ContainsFunc(workers, func(w worker) bool { return isStopped(w) || s.HasRetiredKeys(w) })
 	if len(stopped.Hosts) > 0 && (membersUnknown || workersUnknown) {
 		stage.add(StartControllers{stopped}, AwaitAPI{Started: stopped.Hosts})
 		stage.Incomplete = nil
@@ -130,6 +130,7 @@ func setUp(s *health.Snapshot, ignored []Host) Stage {
 		UpdatePeers{on(peers)},
 		AllServers,
 		KonnectivityKeepalive,
+		StopKubelets{restarted},
 		renewKubelets(s, on(nil, retired...)),
 		RestartKubelets{On: restarted},
 		JoinWorkers{on(nil, filter(workers, needsStart)...)},
@@ -271,15 +272,15 @@ func (stage *Stage) chooseWorkers(s *health.Snapshot, clusterExists bool) []work
 		h := HostOf(w.Host)
 		node, hasNode := s.NodeOf(w.Host)
 		unknown := s.Objects.Unknown != nil // the stage starts the API first, and then finds out
-		switch {
+		switch badClaim := checkClaim(s, w); {
 		case h.In(stage.Scope.Ignored):
 		case w.Leaving && (w.SSH != nil || needsStart(w) || !node.Ready):
 			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
 		case s.WorkerOutOfService(w):
 			stage.Scope.Ignored = append(stage.Scope.Ignored, h)
 			stage.warn(w.ID + " is out of service: continuing without this worker")
-		case !unknown && s.Retired(w.CA) && checkClaim(s, w) != nil:
-			stage.leaveOut(w, checkClaim(s, w))
+		case !unknown && s.HasRetiredKeys(w) && badClaim != nil:
+			stage.leaveOut(w, badClaim)
 		case w.SSH == nil:
 			chosen = append(chosen, w)
 			if w.Joined() && !unknown && !node.Ready {

@@ -30,7 +30,7 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 	var renewed, restarted []worker
 	for _, w := range filter(s.Workers, func(w worker) bool { return !s.WorkerOutOfService(w) }) {
 		renews := needsCertificate(s, w) && checkClaim(s, w) == nil
-		if s.Retired(w.CA) || g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
+		if s.HasRetiredKeys(w) || g.hasRepairedKubelet(w.Host) || !renews && (!s.WorkerLacksNode(w) || s.KubeletExpired(w.Host)) {
 			stage.Scope.Ignored = append(stage.Scope.Ignored, HostOf(w.Host))
 			continue
 		}
@@ -55,13 +55,13 @@ func (g Apply) repairKubelets(s *health.Snapshot) (Stage, bool) {
 // does that, because they may need a load balancer that has missed it, too.
 func withRetiredKeys(s *health.Snapshot, workers []worker) []worker {
 	return filter(workers, func(w worker) bool {
-		return s.Retired(w.CA) && needsCertificate(s, w) && nodeIn(w.Host) != "" && checkClaim(s, w) == nil
+		return s.HasRetiredKeys(w) && needsCertificate(s, w) && nodeIn(w.Host) != "" && checkClaim(s, w) == nil
 	})
 }
 
 // needsCertificate reports whether a worker's kubelet has a certificate from this cluster that no longer works.
 func needsCertificate(s *health.Snapshot, w worker) bool {
-	return (s.KubeletExpired(w.Host) || s.Retired(w.CA)) && s.Identity().HasCA(w.CA) && !w.Leaving
+	return (s.KubeletExpired(w.Host) || s.HasRetiredKeys(w)) && s.Identity().HasCA(w.CA) && !w.Leaving
 }
 
 // checkClaim returns an error if a worker needs a certificate, but the Node may be another host's. A certificate from a
@@ -74,7 +74,7 @@ func checkClaim(s *health.Snapshot, w worker) error {
 	switch node, rival := nodeIn(w.Host), s.NodeRival(w); {
 	case rival != "":
 		reason = fmt.Sprintf("%s uses its Node %s: if that's this host, wait a minute", rival, node)
-	case s.Retired(w.CA) && w.NodeUnlisted:
+	case s.HasRetiredKeys(w) && w.NodeUnlisted:
 		reason = fmt.Sprintf("only retired keys say that the Node %s is its own: if it is, add `hostname: %[1]s` to "+
 			"the host in the cluster file, and run `%s`", node, s.Selection.Suggest("kubectl ha apply"))
 	default:
@@ -98,6 +98,19 @@ func (g Apply) hasRepairedKubelet(h health.Host) bool {
 // nodeIn returns the Node that a host may get a certificate for: the one in its previous certificate, or else the one that
 // the cluster file leads to.
 func nodeIn(h health.Host) string { return cmp.Or(h.Kubelet.Node, h.Node) }
+
+// StopKubelets stops k0s on workers before they get another CA. After an interruption, nothing would show that a running
+// kubelet still has the previous one.
+type StopKubelets struct{ On }
+
+// Describe implements Action.
+func (a StopKubelets) Describe() Description {
+	return a.describe("stop-kubelets", "Stop the outdated kubelets", kubeletRestart(a.Hosts))
+}
+
+func (a StopKubelets) effect(p prediction) {
+	p.eachWorker(a.Hosts, func(w *worker) { w.Service = "inactive" })
+}
 
 // RenewKubelets gives kubelets the seed's CA, and certificates from it. They replace their keys themselves.
 type RenewKubelets struct {
@@ -137,12 +150,16 @@ type RestartKubelets struct {
 
 // Describe implements Action.
 func (a RestartKubelets) Describe() Description {
-	return a.describe("restart-kubelets", "Restart the kubelets",
-		Consequence{Restarts, "The kubelet will restart on %s. That doesn't stop pods.", a.Hosts})
+	return a.describe("restart-kubelets", "Restart the kubelets", kubeletRestart(a.Hosts))
+}
+
+func kubeletRestart(hosts []Host) Consequence {
+	return Consequence{Restarts, "The kubelet will restart on %s. That doesn't stop pods.", hosts}
 }
 
 func (a RestartKubelets) effect(p prediction) {
 	p.eachController(a.Hosts, p.start) // if k0s has ended because of its kubelet, its service starts it again
+	p.eachWorker(a.Hosts, p.startWorker)
 	p.eachHost(a.Hosts, func(h *health.Host) {
 		if h.Node == "" {
 			h.Node = h.Name

@@ -92,6 +92,8 @@ func whyBroken(s *health.Snapshot, server Server) string {
 		return "its kubelet's certificate has expired"
 	case server.observed.LostCertificate:
 		return "its kubelet's certificate is missing"
+	case slices.ContainsFunc(s.Workers, func(w worker) bool { return w.ID == server.ID && s.HasRetiredKeys(w) }):
+		return "it has missed a rotation of the keys"
 	}
 	return ""
 }

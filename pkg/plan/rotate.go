@@ -89,13 +89,14 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 			s.Selection.Suggest("kubectl ha rotate start")))
 	}
 	outdated, switched := s.Outdated(r.keys.New), r.dueKubelets(r.keys.New)
-	if s.RotationFinishes() { // the user has accepted what's left
-		outdated = health.Outdated{}
+	accepted := g.AllowOutdated
+	if s.RotationFinishes() { // all pods look outdated once the published CAs have changed again
+		accepted, outdated.Pods = true, nil
 	}
 	restarted := filter(outdated.Pods, func(p kube.OutdatedPod) bool { return g.restarts(s, p) })
 	outdated.Pods = filter(outdated.Pods, func(p kube.OutdatedPod) bool { return !g.restarts(s, p) })
 	outdated.Hosts = filter(outdated.Hosts, func(h health.Host) bool { return !HostOf(h).In(switched.Hosts) })
-	if outdated.String() != "" && !g.AllowOutdated {
+	if outdated.String() != "" && !accepted {
 		return refuse(g.outdatedError(outdated))
 	}
 	if r.switchClients(switched) {
@@ -104,6 +105,7 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	r.warnOfOutdated(outdated)
 	r.addIf(len(restarted) > 0, RestartWorkloads{Pods: restarted})
 	r.dropOthers(r.keys.New, DeleteJoinTokens{})
+	r.add(VerifyRevoked{Kept: r.keys.New.CA, AllowUnreachable: g.AllowOutdated})
 	return r.end(k0s.RotateFinish)
 }
 
@@ -122,7 +124,7 @@ func (g FinishRotation) outdatedError(o health.Outdated) error {
 	case !g.DeleteEmptyDirData && slices.ContainsFunc(o.Pods, func(p kube.OutdatedPod) bool { return p.LocalData }):
 		text += "\nTo also restart pods that lose the data in an emptyDir, add --delete-emptydir-data."
 	default:
-		text += "\nThe command doesn't restart the pods of Jobs, those without an owner, and those on Nodes that are down."
+		text += "\nThe command only restarts the pods of Deployments, StatefulSets and DaemonSets, and only on ready Nodes."
 	}
 	return fmt.Errorf("refused to drop the old keys, because these would stop working:\n%s\nTo accept that, rerun with "+
 		"--allow-outdated", text)
@@ -152,6 +154,7 @@ func (g AbortRotation) next(s *health.Snapshot) Stage {
 	}
 	r.warnOfOutdated(s.Outdated(r.keys.Old))
 	r.dropOthers(r.keys.Old)
+	r.add(VerifyRevoked{Kept: r.keys.Old.CA, AllowUnreachable: true})
 	return r.end(k0s.RotateAbort)
 }
 
@@ -275,6 +278,10 @@ func (r *rotation) warnOfOutdated(o health.Outdated) {
 	if o.String() != "" {
 		r.warn("these may stop working:\n" + o.String())
 	}
+	if len(o.Hosts)+len(o.Unlisted) > 0 {
+		r.warn(fmt.Sprintf("kubelets on those hosts may accept the retired keys until `%s` has updated them",
+			r.s.Selection.Suggest("kubectl ha apply")))
+	}
 }
 
 // dropOthers makes the cluster refuse the other set. Some more actions can run once it does.
@@ -287,7 +294,7 @@ func (r *rotation) dropOthers(kept k0s.KeySet, more ...Action) {
 		PruneExtensionCAs{},
 	)
 	r.add(more...)
-	r.add(VerifyCluster{}, VerifyKubelets{}, VerifyRevoked{Kept: kept.CA})
+	r.add(VerifyCluster{}, VerifyKubelets{})
 }
 
 // end is the last part of the subcommand finish or abort.

@@ -69,6 +69,10 @@ func TestFinishRotation(t *testing.T) {
 			"refuse", "ci/deployer"),
 		"an unlisted Node": rotated(func(d draft) { d.Objects.Nodes = append(d.Objects.Nodes, kube.Node{Name: "w9"}) },
 			"refuse", "w9"),
+		"interrupted, and a worker is down": rotated(func(d draft) {
+			d.runUntil(FinishRotation{}, "drop-keys")
+			d.loseWorker()
+		}, "warn", "w1", "verify-revoked"),
 		"interrupted before the backup": rotated(func(d draft) { d.runUntil(FinishRotation{}, "delete-keys") },
 			"save-backup", "!drop-keys"),
 	}.run(t, FinishRotation{})
@@ -104,10 +108,17 @@ func TestRepairOfAWorkerThatHasMissedARotation(t *testing.T) {
 		}, want...)
 	}
 	cases := goalCases{
-		"its own Node":        missed(func(draft) {}, "renew-kubelets(w1)", "restart-kubelets(w1)"),
+		"its own Node":        missed(func(draft) {}, "stop-kubelets(w1)", "renew-kubelets(w1)", "restart-kubelets(w1)"),
 		"another host's Node": missed(func(d draft) { d.Workers[0].NodeUnlisted = true }, "incomplete", "hostname: w1", "!renew-kubelets"),
 		"a controller's Node": missed(func(d draft) { d.Workers[0].Kubelet.Node = "cp1" }, "incomplete", "!renew-kubelets"),
+		"only its certificate is retired": missed(func(d draft) {
+			w := &d.Workers[0]
+			w.CA, w.OtherIssuer, w.Kubelet = d.PresentCA(), true, kube.NodeCertificate{}
+		}, "renew-kubelets(w1)"),
 	}
 	cases.run(t, Apply{})
 	cases.run(t, Init{})
+	goalCases{
+		"it was in maintenance": missed(func(d draft) { d.markAs("w1", health.MaintenanceMark) }, "incomplete: w1", "unmark", "!put-back"),
+	}.run(t, EndMaintenance{Host: "w1"})
 }

@@ -183,8 +183,8 @@ func (o *finishOptions) addFlags(flags *pflag.FlagSet) {
 // Run finishes the rotation.
 func (o *finishOptions) Run(ctx context.Context) error {
 	o.inputs.Rollout.Drain.DeleteEmptyDirData = o.goal.DeleteEmptyDirData
-	return o.run(ctx, o.goal, "The old keys no longer work. Earlier backups still contain them, and a restore would bring "+
-		"them back.")
+	return o.run(ctx, o.goal, "The control plane refuses the old keys. Earlier backups still contain them, and a restore "+
+		"would bring them back.")
 }
 
 type abortOptions struct{ sharedOptions }

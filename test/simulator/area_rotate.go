@@ -136,6 +136,8 @@ func (r *run) executeRotation(action plan.Action) error {
 		return inTurn(hosts, func(h *host) error { return r.changeKeys(h, a.Change().Uses[h.name]) })
 	case plan.MarkKubelets:
 		return inTurn(a.Nodes, func(name string) error { return r.markKubelet(r.find(name), true) })
+	case plan.StopKubelets:
+		return r.eachWorker(hosts, func(h *host) error { return r.change(h, "stop k0s", h.stop) })
 	case plan.RenewKubelets:
 		return errors.Join(r.each(filter(hosts, isController), r.certifyKubelet), r.eachWorker(hosts, r.certifyKubelet))
 	case plan.SwitchKubelets:

@@ -154,6 +154,8 @@ func (e *Executor) step(action plan.Action) step.Step {
 		return e.updater.ReviveAPI(a)
 	case plan.DropMember:
 		return e.updater.DropMember(a)
+	case plan.StopKubelets:
+		return e.onKubelets(a.On, func(ctx context.Context, m *machine.Machine) error { return m.Stop(ctx) })
 	case plan.RenewKubelets:
 		return e.renewKubelets(a)
 	case plan.RestartKubelets:

@@ -89,8 +89,6 @@ func compare(ctx context.Context, from machine.Conn, url string, retired, kept c
 	return nil
 }
 
-const kubeletPort = 10250
-
 // VerifyRevoked carries out plan.VerifyRevoked.
 func VerifyRevoked(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster, a plan.VerifyRevoked) error {
 	files, err := readFiles(ctx, cp)
@@ -126,12 +124,15 @@ func VerifyRevoked(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster,
 			tested = []string{"API server", "etcd"}
 		}
 		if m.HasKubelet() {
-			responds, err := checkKubelet(ctx, cp, m, retired)
-			if err != nil {
-				return err
-			}
-			if responds {
+			switch err := checkKubelet(ctx, m.Conn, kubeletURL(m, cp.State.Objects.Nodes), retired); {
+			case err == nil:
 				tested = append(tested, "kubelet")
+			case !errors.Is(err, errUnreachable):
+				return err
+			case a.AllowUnreachable:
+				cp.Report.Warn(m.At(err).Error())
+			default:
+				return fmt.Errorf("%w: run the same command again once it responds, or add --allow-outdated", err)
 			}
 		}
 		if len(tested) > 0 {
@@ -141,17 +142,27 @@ func VerifyRevoked(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster,
 	})
 }
 
-// checkKubelet only warns about a kubelet that doesn't respond, because it may have another port.
-func checkKubelet(ctx context.Context, cp *controlplane.Scope, m *machine.Machine, retired credentials) (responds bool, err error) {
-	url := "https://" + netip.AddrPortFrom(m.Address, kubeletPort).String() + "/healthz"
+// kubeletURL prefers what the host's Node says, because a kubelet can listen on another address and port.
+func kubeletURL(m *machine.Machine, nodes []kube.Node) string {
+	const defaultPort = 10250
+	address := netip.AddrPortFrom(m.Address, defaultPort)
+	if n := m.OwnNode(nodes); n != nil && len(n.Addresses) > 0 && n.KubeletPort != 0 {
+		address = netip.AddrPortFrom(n.Addresses[0].WithZone(""), n.KubeletPort)
+	}
+	return "https://" + address.String() + "/healthz"
+}
+
+var errUnreachable = errors.New("can't try the retired keys on its kubelet")
+
+// checkKubelet returns errUnreachable if there's no response. Unlike compare, it sends nothing that works to the host.
+func checkKubelet(ctx context.Context, from machine.Conn, url string, retired credentials) error {
 	for _, c := range []credential{retired.admin, retired.token} {
-		switch accepted, err := c.accepts(ctx, m.Conn, url); {
+		switch accepted, err := c.accepts(ctx, from, url); {
 		case err != nil:
-			cp.Report.Warn(fmt.Sprintf("couldn't try the retired keys on the kubelet of %s: %v", m.Name(), err))
-			return false, ctx.Err()
+			return fmt.Errorf("%w: %w", errUnreachable, err)
 		case accepted:
-			return true, fmt.Errorf("its kubelet still accepts the retired %s: restart k0s there", c.name)
+			return fmt.Errorf("its kubelet still accepts the retired %s: restart k0s there", c.name)
 		}
 	}
-	return true, nil
+	return nil
 }

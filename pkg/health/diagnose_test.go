@@ -465,6 +465,10 @@ func situations() []situation {
 			s.Controllers[0].Keys = k0s.Keys{}.With(s.CA(), "former")
 			w.CA, n.Ready = "former", false
 		})},
+		{"a worker has neither a valid certificate nor a Node", KubeletOutdated, onWorker(func(s healthy, w *Worker, _ *kube.Node) {
+			s.Controllers[0].Keys = k0s.Keys{}.With(s.CA(), "former")
+			w.OtherIssuer, w.Kubelet, w.Node, s.Objects.Nodes = true, kube.NodeCertificate{}, "", nil
+		})},
 		{"a rotation has begun", Rotation, func(s healthy) { s.beginRotation(0, false) }},
 		{"a rotation has stopped k0s", Rotation, func(s healthy) {
 			s.failEtcd(0)

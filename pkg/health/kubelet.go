@@ -47,6 +47,9 @@ func (s *Snapshot) knowsNodes() bool {
 // certificate. It may be from before its host was replaced.
 func (s *Snapshot) NodeRival(w Worker) string {
 	d, name := &diagnosis{Snapshot: s}, cmp.Or(w.Kubelet.Node, w.Node)
+	if name == "" {
+		return ""
+	}
 	for _, other := range s.Workers {
 		isOurs := other.CA == "" || other.CA == w.CA || s.Identity().HasCA(other.CA)
 		if other.ID != w.ID && isOurs && (other.Kubelet.Node == name || other.Node == name) {
@@ -86,7 +89,7 @@ func lostCertificate(h Host, rejoin Action) Finding {
 }
 
 func removeCredentials(h Host) Action {
-	return runOn(h.Name, "To let it request a new one", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
+	return runOn(h.Name, "To let it request new certificates", append([]string{"rm", "-f"}, h.Folders.KubeletFiles()...)...)
 }
 
 func (d *diagnosis) missingNode(h Host) Finding {

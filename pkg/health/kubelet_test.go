@@ -22,4 +22,8 @@ func TestNodeRival(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
+	own.Kubelet.Node = ""
+	if got := (&Snapshot{Workers: []Worker{own, {Host: Host{Target: "new"}}}}).NodeRival(own); got != "" {
+		t.Errorf("a worker without a Node has the rival %q", got)
+	}
 }

@@ -100,7 +100,7 @@ func unfinishedRotation(c Controller) string {
 // KubeletNeeds reports whether a host's kubelet has yet to change to a CA. The first CA is the one in its kubeconfig.
 func (s *Snapshot) KubeletNeeds(h Host, own, ca string) bool {
 	n, _ := s.NodeOf(h)
-	return own != "" && (own != ca || h.OtherIssuer || n.AwaitsRestart)
+	return own != "" && (own != ca || h.OtherIssuer || h.PreviousKey || n.AwaitsRestart)
 }
 
 // WorkerIsAvailable reports whether a command may restart k0s on a worker. Someone may be working on one that's stopped.

@@ -100,6 +100,8 @@ type Host struct {
 	LostCertificate bool `json:",omitempty"`
 	// OtherIssuer says that its kubelet's certificate isn't from the CA in its kubeconfig, so that Kubelet is zero.
 	OtherIssuer bool `json:",omitempty"`
+	// PreviousKey says that its kubelet has got a certificate from a command, but hasn't replaced its key since.
+	PreviousKey bool `json:",omitempty"`
 	// Renamed is the name that its kubelet uses at its next start, if its certificate has another one.
 	Renamed string `json:",omitempty"`
 	// Checkup is only observed for ha status.

@@ -23,10 +23,10 @@ var serverPattern = regexp.MustCompile(`(?m)^([ \t]*server:[ \t]+["']?)([^\s"'#]
 
 func (n *Instance) kubeletConfig() string { return path.Join(n.dataDir(), "kubelet.conf") }
 
-// KubeletFiles returns the kubelet's kubeconfig and its client certificate. Without them, k0s requests new ones.
+// KubeletFiles returns the kubelet's kubeconfig and its certificates. Without them, k0s requests new ones.
 func (f Folders) KubeletFiles() []string {
 	n := Instance{DataDir: f.Data, KubeletRootDir: f.Kubelet}
-	return []string{n.kubeletConfig(), n.kubeletFile("client")}
+	return []string{n.kubeletConfig(), n.kubeletFile("client"), n.kubeletFile("server")}
 }
 
 // KubeletKubeconfig returns the kubeconfig of the host's kubelet, or nil if the kubelet hasn't joined yet.
@@ -124,9 +124,8 @@ func (n *Instance) kubeletFile(role string) string {
 // CertifyKubelet gives the kubelet's keys new certificates for a Node: see pki.Authority.Kubelet. The kubelet reads them
 // when it starts. The time is on the host's clock.
 func (n *Instance) CertifyKubelet(ctx context.Context, ca pki.Authority, node string, now time.Time) error {
-	for role, usage := range map[string]x509.ExtKeyUsage{
-		"client": x509.ExtKeyUsageClientAuth, "server": x509.ExtKeyUsageServerAuth,
-	} {
+	usages := map[string]x509.ExtKeyUsage{"client": x509.ExtKeyUsageClientAuth, "server": x509.ExtKeyUsageServerAuth}
+	for _, role := range []string{"server", "client"} { // the next run only looks at the client's
 		file := n.kubeletFile(role)
 		previous, err := n.Conn.Output(ctx, shell.Script(printCertificates).With("path", file), nil)
 		if err == nil && previous == "" && role == "server" { // the kubelet requests one
@@ -134,7 +133,7 @@ func (n *Instance) CertifyKubelet(ctx context.Context, ca pki.Authority, node st
 		}
 		var certificate []byte
 		if err == nil {
-			certificate, err = ca.Kubelet([]byte(previous), node, usage, now)
+			certificate, err = ca.Kubelet([]byte(previous), node, usages[role], now)
 		}
 		if err == nil {
 			script := shell.Script(replaceCertificate).With("path", file).With("previous", previous)

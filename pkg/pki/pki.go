@@ -149,8 +149,12 @@ func (a Authority) Kubelet(previous []byte, node string, usage x509.ExtKeyUsage,
 // HasRenewed reports whether a kubelet has replaced the certificate from Kubelet with another one from this CA.
 func (a Authority) HasRenewed(certificate []byte) bool {
 	chain, err := cert.ParseCertsPEM(certificate)
-	return err == nil && chain[0].CheckSignatureFrom(a.Certificate) == nil &&
-		chain[0].NotAfter.Sub(chain[0].NotBefore) != 11*kubeletLifetime
+	return err == nil && chain[0].CheckSignatureFrom(a.Certificate) == nil && !IsProvisional(chain[0])
+}
+
+// IsProvisional reports whether a certificate is from Authority.Kubelet, and so is for a kubelet's previous key.
+func IsProvisional(c *x509.Certificate) bool {
+	return c.NotAfter.Sub(c.NotBefore) == 11*kubeletLifetime
 }
 
 func (a Authority) sign(template *x509.Certificate, public crypto.PublicKey) ([]byte, error) {

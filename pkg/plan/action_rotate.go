@@ -167,6 +167,7 @@ func (a SwitchKubelets) Describe() Description {
 
 func (a SwitchKubelets) effect(p prediction) {
 	a.RenewKubelets.effect(p)
+	p.eachHost(a.Hosts, func(h *health.Host) { h.PreviousKey = false })
 	p.markKubelets(nodesOf(p.Snapshot, a.On, func(health.Host) bool { return true }), false)
 }
 
@@ -238,8 +239,8 @@ func (DeleteJoinTokens) Describe() Description {
 type VerifyRevoked struct {
 	noEffect
 	Kept string // the CA of the other set
-	// AllowUnreachable says that a kubelet that doesn't respond only causes a warning.
-	AllowUnreachable bool
+	// AllowOutdated says that it only warns about workers, and about a controller's kubelet that doesn't respond.
+	AllowOutdated bool
 }
 
 // Describe implements Action.

@@ -105,7 +105,7 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 	r.warnOfOutdated(outdated)
 	r.addIf(len(restarted) > 0, RestartWorkloads{Pods: restarted})
 	r.dropOthers(r.keys.New, DeleteJoinTokens{})
-	r.add(VerifyRevoked{Kept: r.keys.New.CA, AllowUnreachable: g.AllowOutdated})
+	r.add(VerifyRevoked{Kept: r.keys.New.CA, AllowOutdated: g.AllowOutdated})
 	return r.end(k0s.RotateFinish)
 }
 
@@ -154,7 +154,7 @@ func (g AbortRotation) next(s *health.Snapshot) Stage {
 	}
 	r.warnOfOutdated(s.Outdated(r.keys.Old))
 	r.dropOthers(r.keys.Old)
-	r.add(VerifyRevoked{Kept: r.keys.Old.CA, AllowUnreachable: true})
+	r.add(VerifyRevoked{Kept: r.keys.Old.CA, AllowOutdated: true})
 	return r.end(k0s.RotateAbort)
 }
 

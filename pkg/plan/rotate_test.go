@@ -65,6 +65,8 @@ func TestFinishRotation(t *testing.T) {
 		"the kubelets are due": rotatedTo("reconnect", nil, "switch-kubelets(w1)", "stage 2", "drop-keys"),
 		"an old pod":           rotated(havePods(webPod), "refuse", "shop/web", "--restart-workloads"),
 		"a worker is down":     rotated(draft.loseWorker, "refuse", "w1"),
+		"a kubelet has kept its key": rotated(func(d draft) { d.Workers[0].PreviousKey = true },
+			"switch-kubelets(w1)", "stage 2", "drop-keys"),
 		"an old token": rotated(func(d draft) { d.Objects.TokenSecrets = []kube.TokenSecret{{Name: "ci/deployer"}} },
 			"refuse", "ci/deployer"),
 		"an unlisted Node": rotated(func(d draft) { d.Objects.Nodes = append(d.Objects.Nodes, kube.Node{Name: "w9"}) },

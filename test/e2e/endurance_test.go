@@ -53,6 +53,9 @@ func TestEndurance(t *testing.T) {
 	for number := uint64(1); time.Since(start) < *duration && !t.Failed(); number++ {
 		random := rand.New(rand.NewPCG(seed, number))
 		op, f := choose(random, len(members))
+		for pods && localSyncer && strings.HasPrefix(op.name, "ha rotate") { // the stand-in's kubelets can't replace their keys
+			op, f = choose(random, len(members))
+		}
 		if localSyncer {
 			folder := s.serviceAccount() // its token expires after an hour
 			ca, err := os.ReadFile(folder + "/ca.crt")

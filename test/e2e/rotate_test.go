@@ -117,18 +117,25 @@ END`)
 	s.sh(worker1, "iptables -D"+block)
 	s.says(s.ha(haRotate, 0, "finish"), worker2, "kubectl ha apply")
 	old.check(false)
-	s.survive(incident{finding: health.KubeletOutdated, cause: each((*lab.Host).Start, worker2), then: on("grep precious /var/lib/k0s/kubelet/data", worker2)})
+	keepsData := on("grep precious /var/lib/k0s/kubelet/data", worker2)
+	s.survive(incident{finding: health.KubeletOutdated, cause: each((*lab.Host).Start, worker2), then: keepsData})
 	s.checkRotated(left...)
 
 	// It has its retired certificate again, but this time no Node with its address shows that it's honest.
-	s.sh(worker2, "systemctl stop k0sworker && tar -xf /root/retired.tar -C /var/lib/k0s && systemctl start k0sworker")
-	s.sh(joiner, "k0s kubectl delete node "+worker2)
+	retire := func(files string) {
+		s.sh(worker2, "systemctl stop k0sworker && tar -xf /root/retired.tar -C /var/lib/k0s "+files+" && systemctl start k0sworker")
+		s.sh(joiner, "k0s kubectl delete node "+worker2)
+	}
+	retire("kubelet.conf kubelet/pki")
 	s.says(s.apply(1), "hostname: "+worker2)
 	access := "ssh: {address: " + s.host(worker2).Address().String() + ","
 	s.editFile(access, "hostname: "+worker2+"\n      "+access)
 	s.killedAt("renew-kubelets: has a", haApply, "--yes")
 	s.apply(0)
 	s.awaitFinding("")
+
+	// Now it has the present CA, but its retired certificate proves nothing at all. So it has to join again.
+	s.survive(incident{finding: health.KubeletOutdated, cause: func(*site) { retire("kubelet/pki") }, then: keepsData})
 	s.sh(joiner, "k0s kubectl get secret precious && ! grep leaked /etc/k0s/encryption.yaml && ! k0s token list | grep controller")
 
 	for _, backup := range []string{"during.tar.gz", "before.tar.gz"} {

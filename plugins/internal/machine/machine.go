@@ -109,6 +109,7 @@ type kubelet struct {
 
 	lostCertificate bool // its file is missing or damaged
 	otherIssuer     bool // it's from another CA
+	previousKey     bool // see health.Host
 }
 
 // Name returns the hostname in lower case, which is the name of its etcd member. If this run changes the hostname, it

@@ -27,7 +27,7 @@ func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
 		return
 	}
 	certified := kube.CertifiedNode(certificate, ca)
-	m.kubelet.otherIssuer = certified.Node == ""
+	m.kubelet.otherIssuer, m.kubelet.previousKey = certified.Node == "", pki.IsProvisional(certificate)
 	if hasKey {
 		m.kubelet.certificate = certified
 	}

@@ -22,7 +22,7 @@ func (m *Machine) Observed() health.Host {
 		h.Service, h.Version = m.Facts.Services[m.ServiceName()], m.Facts.K0sVersion
 		h.Disabled, h.HasBinary = slices.Contains(m.Facts.Disabled, m.ServiceName()), m.Facts.K0sPath != ""
 		h.Unfinished.Hooks, h.Kubelet, h.LostCertificate = m.hooksPending, m.kubelet.certificate, m.kubelet.lostCertificate
-		h.OtherIssuer = m.kubelet.otherIssuer
+		h.OtherIssuer, h.PreviousKey = m.kubelet.otherIssuer, m.kubelet.previousKey
 		if h.Kubelet.Node != "" && h.Kubelet.Node != m.KubeletName() {
 			h.Renamed = m.KubeletName()
 		}

@@ -78,6 +78,11 @@ func (s kubeletSwitch) run(ctx context.Context, m *machine.Machine, name string)
 		}
 	}
 	return orContinue(func(ctx context.Context, m *machine.Machine) error {
+		if hasNode {
+			if err := s.api.MarkRestarted(ctx, name); err != nil {
+				return err
+			}
+		}
 		err := s.cp.Await(ctx, "the kubelet has replaced its key", func(ctx context.Context) error {
 			certificate, err := m.K0s.KubeletCertificate(ctx)
 			if err == nil && !s.ca.HasRenewed(certificate) {
@@ -86,9 +91,6 @@ func (s kubeletSwitch) run(ctx context.Context, m *machine.Machine, name string)
 			}
 			return err
 		})
-		if err == nil && hasNode { // until then, the next run has to try again
-			err = s.api.MarkRestarted(ctx, name)
-		}
 		if err == nil {
 			line.Done("has a new key")
 		}

@@ -127,12 +127,12 @@ func VerifyRevoked(ctx context.Context, cp *controlplane.Scope, k *kube.Cluster,
 			switch err := checkKubelet(ctx, m.Conn, kubeletURL(m, cp.State.Objects.Nodes), retired); {
 			case err == nil:
 				tested = append(tested, "kubelet")
-			case !errors.Is(err, errUnreachable):
+			case m.Entry.IsController() && !errors.Is(err, errUnreachable):
 				return err
-			case a.AllowUnreachable:
+			case a.AllowOutdated:
 				cp.Report.Warn(m.At(err).Error())
 			default:
-				return fmt.Errorf("%w: run the same command again once it responds, or add --allow-outdated", err)
+				return fmt.Errorf("%w, and run the same command again. To continue without that, add --allow-outdated", err)
 			}
 		}
 		if len(tested) > 0 {
@@ -159,7 +159,7 @@ func checkKubelet(ctx context.Context, from machine.Conn, url string, retired cr
 	for _, c := range []credential{retired.admin, retired.token} {
 		switch accepted, err := c.accepts(ctx, from, url); {
 		case err != nil:
-			return fmt.Errorf("%w: %w", errUnreachable, err)
+			return fmt.Errorf("%w: %w: check that it runs", errUnreachable, err)
 		case accepted:
 			return fmt.Errorf("its kubelet still accepts the retired %s: restart k0s there", c.name)
 		}

@@ -155,7 +155,7 @@ func (d *diagnosis) checkAgents() {
 			continue
 		}
 		d.findings.add(finding(NoAgents, Problem, c.Name, "no konnectivity agent is connected to "+theHosts).
-			detail("So kubectl logs, kubectl exec and webhooks fail.").
+			detail("So kubectl logs, kubectl exec and webhooks fail. After a controller has crashed, wait two minutes.").
 			fix(byHand("Check that the agents' pods run, and that they can reach port 8132 of the load balancer."),
 				byHand("Without a load balancer, they need nodeLocalLoadBalancing to reach every controller.")).
 			otherwise(run("To see the pods", pods...), run("If they work", restart...)))

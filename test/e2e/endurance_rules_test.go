@@ -45,6 +45,9 @@ const (
 const (
 	// recoveryTime is how long after a fault ha status may still report it.
 	recoveryTime = 30 * time.Second
+	// agentRecoveryTime replaces it for konnectivity's agents. After a crash, a controller waits a minute for its own Lease.
+	// Only then does k0s count it again, and replace the agents one by one (k0s v1.36.3, controllersleasecounter.go).
+	agentRecoveryTime = 3 * time.Minute
 	// maxPause is the longest time without a write in which etcd can still have had its quorum. An election takes up to two seconds, and
 	// can be repeated.
 	maxPause = 5 * time.Second
@@ -141,9 +144,13 @@ var rules = []struct {
 
 // withinRecoveryTime returns the condition's error if a check that starts after recoveryTime still fails.
 func (r *round) withinRecoveryTime(condition func(context.Context) error) error {
-	for end := time.Now().Add(recoveryTime); ; time.Sleep(2 * time.Second) {
-		last := time.Now().After(end)
-		if err := condition(r.t.Context()); err == nil || last {
+	for start := time.Now(); ; time.Sleep(2 * time.Second) {
+		waited, limit := time.Since(start), recoveryTime
+		err := condition(r.t.Context())
+		if f, _ := errors.AsType[health.Finding](err); f.ID == health.NoAgents { // only reported if all else works
+			limit = agentRecoveryTime
+		}
+		if err == nil || waited > limit {
 			return err
 		}
 	}

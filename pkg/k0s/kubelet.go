@@ -55,7 +55,7 @@ func credentialsFile(kubeconfig []byte) (string, error) {
 // signChallenge also answers the pki.Challenge in $1, if it can. It prefers /dev/shm, because the disk may be full.
 const signChallenge = printCertificates + `
 folder=$(mktemp -d -p /dev/shm || mktemp -d) || exit 0
-trap 'rm -r -- "$folder"' EXIT
+trap 'rm -f -- "$folder"/*.pub; rmdir -- "$folder"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 printf %s "$1" >"$folder/challenge.pub"
 ` + printKey + ` | ssh-keygen -q -P '' -s /dev/stdin -I kubectl-ha "$folder/challenge.pub" || exit 0

@@ -130,7 +130,7 @@ END`)
 	s.says(s.apply(1), "hostname: "+worker2)
 	access := "ssh: {address: " + s.host(worker2).Address().String() + ","
 	s.editFile(access, "hostname: "+worker2+"\n      "+access)
-	s.killedAt("renew-kubelets: has a", haApply, "--yes")
+	s.killedAt("restart-kubelets", haApply, "--yes")
 	s.apply(0)
 	s.awaitFinding("")
 

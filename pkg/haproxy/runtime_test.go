@@ -1,6 +1,8 @@
 package haproxy
 
 import (
+	"context"
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -175,8 +177,8 @@ func TestRuntimeSocketTimesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	socket := &runtimeSocket{machine: &localMachine{}, path: "s", timeout: 10 * time.Millisecond}
-	if _, err := socket.exchange(t.Context(), "show info"); err == nil || !strings.Contains(err.Error(), "deadline exceeded") {
+	socket := &runtimeSocket{machine: &localMachine{}, path: "s", timeout: 500 * time.Millisecond}
+	if _, err := socket.exchange(t.Context(), "show info"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("%v", err)
 	}
 }

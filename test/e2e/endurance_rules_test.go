@@ -145,14 +145,21 @@ var rules = []struct {
 // withinRecoveryTime returns the condition's error if a check that starts after recoveryTime still fails.
 func (r *round) withinRecoveryTime(condition func(context.Context) error) error {
 	for start := time.Now(); ; time.Sleep(2 * time.Second) {
-		waited, limit := time.Since(start), recoveryTime
-		err := condition(r.t.Context())
-		if f, _ := errors.AsType[health.Finding](err); f.ID == health.NoAgents { // only reported if all else works
-			limit = agentRecoveryTime
-		}
-		if err == nil || waited > limit {
+		last := time.Since(start) > recoveryTime
+		if err := condition(r.t.Context()); err == nil || last {
 			return err
 		}
+	}
+}
+
+// awaitHealth waits until ha status reports no problem. It only reports missing agents if everything else works.
+func (r *round) awaitHealth() error {
+	for {
+		err := r.awaitStatus(nil)
+		if f, _ := errors.AsType[health.Finding](err); f.ID != health.NoAgents || time.Since(r.lastOutage) > agentRecoveryTime {
+			return err
+		}
+		r.t.Logf("agents are still missing %s after the last outage", time.Since(r.lastOutage).Round(time.Second))
 	}
 }
 

@@ -48,14 +48,15 @@ func TestEndurance(t *testing.T) {
 		t.Setenv("KUBERNETES_SERVICE_PORT", "6443")
 	}
 	stopSyncer, syncerCA := func() {}, ""
+	available := slices.DeleteFunc(slices.Clone(operations), func(op operation) bool {
+		return strings.HasPrefix(op.name, "ha rotate") && pods && s.simulated() // the stand-in's kubelets can't replace their keys
+	})
 
+	var lastOutage time.Time
 	members, written, start := guide, &ledger{}, time.Now()
 	for number := uint64(1); time.Since(start) < *duration && !t.Failed(); number++ {
 		random := rand.New(rand.NewPCG(seed, number))
-		op, f := choose(random, len(members))
-		for pods && localSyncer && strings.HasPrefix(op.name, "ha rotate") { // the stand-in's kubelets can't replace their keys
-			op, f = choose(random, len(members))
-		}
+		op, f := choose(t, random, available, len(members))
 		if localSyncer {
 			folder := s.serviceAccount() // its token expires after an hour
 			ca, err := os.ReadFile(folder + "/ca.crt")
@@ -66,23 +67,26 @@ func TestEndurance(t *testing.T) {
 			}
 		}
 		t.Run(fmt.Sprintf("%d %s, %s", number, op.name, f.name), func(t *testing.T) {
-			r := &round{site: s.in(t), random: random, number: number, members: members, role: role, written: written}
+			r := &round{site: s.in(t), random: random, number: number, members: members, role: role, written: written, lastOutage: lastOutage}
 			members = r.play(op, f)
+			lastOutage = r.lastOutage
 		})
 	}
 	t.Logf("seed %d ran for %s", seed, time.Since(start).Round(time.Second))
 }
 
 // choose returns an operation that's possible with this many controllers, and a fault that it's ready for.
-func choose(random *rand.Rand, controllers int) (operation, fault) {
+func choose(t *testing.T, random *rand.Rand, available []operation, controllers int) (operation, fault) {
 	wanted := regexp.MustCompile(*only)
-	for {
-		op, f := pick(random, operations), pick(random, faults)
+	for range 100 * len(available) * len(faults) {
+		op, f := pick(random, available), pick(random, faults)
 		possible := op.from <= controllers && controllers <= op.to && (op.notWith == nil || !op.notWith(f))
 		if possible && wanted.MatchString(op.name+", "+f.name) {
 			return op, f
 		}
 	}
+	t.Fatalf("no round that matches %q is possible in this cluster", *only)
+	return operation{}, fault{}
 }
 
 func pick[T any](random *rand.Rand, list []T) T { return list[random.IntN(len(list))] }
@@ -99,6 +103,8 @@ type round struct {
 	backoff outage   // of an API server that reconnects to etcd; it excuses failed requests, but not a lost quorum
 	role    func(names ...string) []member
 	written *ledger
+
+	lastOutage time.Time // when it was over; that can be in an earlier round
 }
 
 // play runs the operation with the fault, and checks the rules. It returns the controllers that the cluster has then.
@@ -130,7 +136,10 @@ func (r *round) play(op operation, f fault) []string {
 	if seen.said("continuing without this load balancer") { // the warning asks for this
 		r.succeed(command{plugin: haApply, args: []string{"--yes"}})
 	}
-	seen.status = r.awaitStatus(nil)
+	if len(seen.outages) > 0 {
+		r.lastOutage = time.Now()
+	}
+	seen.status = r.awaitHealth()
 	seen.load, seen.pauses = stopClients()
 	r.t.Logf("controllers: %s; %s", seen.members, seen.load)
 

@@ -53,8 +53,6 @@ func (d *diagnosis) workerCause(w Worker) (Finding, bool) {
 	case h.Service == "":
 		return finding(NotJoined, Warning, h.Name, "there's no worker on "+theHosts+" yet").
 			fix(d.command("To add it", "apply")), !d.isNew()
-	case d.HasRetiredKeys(w) && !h.Leaving && h.Kubelet.Node == "" && d.lacksNode(h): // nothing says which Node to certify
-		return d.retiredKubelet(h).fix(removeCredentials(h), d.command("", "apply")), true
 	case d.HasRetiredKeys(w) && !h.Leaving:
 		return d.retiredKubelet(h), true
 	case d.KubeletExpired(h) && !h.Leaving:

@@ -52,8 +52,10 @@ func credentialsFile(kubeconfig []byte) (string, error) {
 	return string(match[1]), nil
 }
 
-// signChallenge also answers the pki.Challenge in $1, if it can. It prefers /dev/shm, because the disk may be full.
-const signChallenge = printCertificates + `
+// signChallenge prints the certificates in the file $path, unless that has no key. It also answers the pki.Challenge in $1,
+// if it can. It prefers /dev/shm, because the disk may be full.
+const signChallenge = shell.FileFunctions + `open_file "$path" && grep -q '^-----END .*PRIVATE KEY-' "$opened" || exit 0
+` + printChain + `
 folder=$(mktemp -d -p /dev/shm || mktemp -d) || exit 0
 trap 'rm -f -- "$folder"/*.pub; rmdir -- "$folder"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
@@ -61,8 +63,8 @@ printf %s "$1" >"$folder/challenge.pub"
 ` + printKey + ` | ssh-keygen -q -P '' -s /dev/stdin -I kubectl-ha "$folder/challenge.pub" || exit 0
 cat "$folder/challenge-cert.pub"`
 
-// ChallengeKubelet returns the client certificate that a kubelet's kubeconfig names, or nil if that's missing. It also
-// reports whether the host has proved that it has the key. Every kubelet can read the certificates of the others.
+// ChallengeKubelet returns the client certificate that a kubelet's kubeconfig names, or nil if it or its key is missing.
+// It also reports whether the host has proved that it has the key. Every kubelet can read the certificates of the others.
 func ChallengeKubelet(ctx context.Context, conn Querier, kubeconfig []byte) (_ *x509.Certificate, hasKey bool, err error) {
 	file, err := credentialsFile(kubeconfig)
 	if err != nil {
@@ -96,7 +98,9 @@ func (n *Instance) SetKubeletAuthority(ctx context.Context, ca []byte) error {
 
 // printCertificates leaves out the key in the file $path. It prints nothing if there's no such file.
 const printCertificates = shell.FileFunctions + `open_file "$path" || exit 0
-sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' <&3`
+` + printChain
+
+const printChain = `sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' "$opened"`
 
 // printKey is for pipes and files on the host. A kubelet's key never leaves it.
 const printKey = `sed -n '/^-----BEGIN .*PRIVATE KEY-/,/^-----END /p' "$opened"`
@@ -106,7 +110,7 @@ const replaceCertificate = shell.FileFunctions + `set -e
 open_file "$path"
 begin_file
 umask 077
-[ "$(sed -n '/^-----BEGIN CERTIFICATE-/,/^-----END /p' "$opened")" = "$previous" ] ||
+[ "$(` + printChain + `)" = "$previous" ] ||
 	fail "the kubelet has just replaced its key: try again"
 { printf %s "$certificate"; ` + printKey + `; } >"$part"
 end_file`

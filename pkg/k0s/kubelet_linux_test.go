@@ -37,7 +37,7 @@ func TestChallengeKubelet(t *testing.T) {
 		"a kubelet's key": {pki.Bundle(certify(key), key), true, true},
 		"an RSA key":      {pki.Bundle(certify(other), other), true, true},
 		"another key":     {pki.Bundle(certify(key), other), true, false},
-		"no key":          {certify(key), true, false},
+		"no key":          {certify(key), false, false},
 		"no certificate":  {key, false, false},
 		"an empty file":   {nil, false, false},
 	} {

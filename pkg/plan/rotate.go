@@ -278,7 +278,8 @@ func (r *rotation) warnOfOutdated(o health.Outdated) {
 	if o.String() != "" {
 		r.warn("these may stop working:\n" + o.String())
 	}
-	if len(o.Hosts)+len(o.Unlisted) > 0 {
+	isOutdated := func(w worker) bool { return slices.ContainsFunc(o.Hosts, func(h health.Host) bool { return h.ID == w.ID }) }
+	if len(o.Unlisted) > 0 || slices.ContainsFunc(r.s.Workers, isOutdated) {
 		r.warn(fmt.Sprintf("kubelets on those hosts may accept the retired keys until `%s` has updated them",
 			r.s.Selection.Suggest("kubectl ha apply")))
 	}

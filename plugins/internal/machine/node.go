@@ -28,7 +28,7 @@ func (m *Machine) readCertificate(ctx context.Context, kubeconfig, ca []byte) {
 	}
 	certified := kube.CertifiedNode(certificate, ca)
 	m.kubelet.otherIssuer, m.kubelet.previousKey = certified.Node == "", pki.IsProvisional(certificate)
-	if hasKey {
+	if hasKey || m.Entry.IsController() { // a controller needs no proof, because it has the CA's key
 		m.kubelet.certificate = certified
 	}
 }

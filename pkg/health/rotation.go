@@ -141,7 +141,10 @@ func (s *Snapshot) Outdated(kept k0s.KeySet) Outdated {
 		}
 	}
 	if o.Unlisted = s.UnlistedNodes(); kept == r.New {
-		o.Pods = s.Objects.OutdatedPods
+		o.Pods = slices.DeleteFunc(slices.Clone(s.Objects.OutdatedPods), func(p kube.OutdatedPod) bool {
+			_, hasNode := s.NodeOf(Host{Node: p.Node})
+			return !hasNode // Kubernetes soon deletes the pods of a removed Node
+		})
 	}
 	return o
 }

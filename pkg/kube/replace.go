@@ -11,20 +11,33 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
 )
 
 // evictionInterval is the time between two attempts to evict a pod, or to find its replacement.
 const evictionInterval = time.Second
 
+// startingTime is how long the first eviction waits for pods that aren't ready. An interrupted run may just have evicted one.
+const startingTime = time.Minute
+
 // ReplacePods evicts pods with the same owner, a tenth at a time, and waits until as many are ready as before. Evictions
 // respect PodDisruptionBudgets. The timeout applies to each batch. While it waits, it calls waiting with the reason.
 func (c *Cluster) ReplacePods(ctx context.Context, pods []OutdatedPod, timeout time.Duration, waiting func(string)) error {
+	c.awaitSiblings(ctx, pods[0])
 	for batch := range slices.Chunk(pods, max(1, len(pods)/10)) {
 		if err := c.replaceBatch(ctx, batch, timeout, waiting); err != nil {
 			return fmt.Errorf("restarting the pod %s: %w", batch[0], err)
 		}
 	}
 	return nil
+}
+
+// awaitSiblings has no error, because a pod that never becomes ready must not block the others.
+func (c *Cluster) awaitSiblings(ctx context.Context, p OutdatedPod) {
+	_ = wait.PollUntilContextTimeout(ctx, evictionInterval, startingTime, true, func(ctx context.Context) (bool, error) {
+		_, problem, err := c.siblings(ctx, p)
+		return err == nil && problem == "", nil
+	})
 }
 
 func (c *Cluster) replaceBatch(ctx context.Context, batch []OutdatedPod, timeout time.Duration, waiting func(string)) error {

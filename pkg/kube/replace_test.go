@@ -75,3 +75,20 @@ func TestReplacePods(t *testing.T) {
 		})
 	}
 }
+
+func TestReplacePodsWaitsForAnEarlierReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, starting, start := readyReplica("old"), readyReplica("starting"), time.Now()
+		starting.Status = corev1.PodStatus{Phase: corev1.PodPending}
+		client := fake.NewClientset(old, starting)
+		var evictedAfter time.Duration
+		client.PrependReactor("create", "pods", func(clienttesting.Action) (bool, runtime.Object, error) {
+			evictedAfter = time.Since(start)
+			return true, nil, nil
+		})
+		err := (&Cluster{Client: client}).ReplacePods(t.Context(), []OutdatedPod{outdatedPod(old)}, time.Minute, func(string) {})
+		if err != nil || evictedAfter != startingTime {
+			t.Errorf("evicted the last ready pod after %s: %v", evictedAfter, err)
+		}
+	})
+}

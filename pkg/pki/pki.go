@@ -152,6 +152,13 @@ func (a Authority) HasRenewed(certificate []byte) bool {
 	return err == nil && chain[0].CheckSignatureFrom(a.Certificate) == nil && !IsProvisional(chain[0])
 }
 
+// HasOtherIssuer reports whether a CA hasn't signed a certificate. It's false if one of them isn't a certificate in PEM.
+func HasOtherIssuer(certificate, ca []byte) bool {
+	chain, err := cert.ParseCertsPEM(certificate)
+	cas, caErr := cert.ParseCertsPEM(ca)
+	return err == nil && caErr == nil && chain[0].CheckSignatureFrom(cas[0]) != nil
+}
+
 // IsProvisional reports whether a certificate is from Authority.Kubelet, and so is for a kubelet's previous key.
 func IsProvisional(c *x509.Certificate) bool {
 	return c.NotAfter.Sub(c.NotBefore) == 11*kubeletLifetime

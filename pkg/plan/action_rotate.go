@@ -171,7 +171,17 @@ func (a SwitchKubelets) effect(p prediction) {
 	p.markKubelets(nodesOf(p.Snapshot, a.On, func(health.Host) bool { return true }), false)
 }
 
-// AwaitTokens waits until programs in pods have read the tokens that their restarted kubelets have renewed.
+// VerifyBalancerKeys fails if HealthCheckCertificate has continued without a load balancer. With a certificate from the
+// retired CA, all of its health checks would fail once it's back, and it can take the virtual address.
+type VerifyBalancerKeys struct{ noEffect }
+
+// Describe implements Action.
+func (VerifyBalancerKeys) Describe() Description {
+	return Description{ID: "verify-balancer-keys", Title: "Verify the load balancers' keys"}
+}
+
+// AwaitTokens waits until programs in pods have read the tokens that their restarted kubelets have renewed. An earlier
+// command may have restarted those only a moment ago.
 type AwaitTokens struct{ noEffect }
 
 // Describe implements Action.

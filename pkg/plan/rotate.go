@@ -103,6 +103,7 @@ func (g FinishRotation) next(s *health.Snapshot) Stage {
 		return r.Stage
 	}
 	r.warnOfOutdated(outdated)
+	r.addIf(!accepted, VerifyBalancerKeys{})
 	r.addIf(len(restarted) > 0, RestartWorkloads{Pods: restarted})
 	r.dropOthers(r.keys.New, DeleteJoinTokens{})
 	r.add(VerifyRevoked{Kept: r.keys.New.CA, AllowOutdated: g.AllowOutdated})
@@ -131,9 +132,16 @@ func (g FinishRotation) outdatedError(o health.Outdated) error {
 }
 
 // AbortRotation is the goal of ha rotate abort. It's like FinishRotation, but keeps the old keys.
-type AbortRotation struct{ done Plan }
+type AbortRotation struct {
+	AllowOutdated bool // even a load balancer may miss the old keys; anything else only causes a warning
 
-func (AbortRotation) after(done Plan) Goal { return AbortRotation{done} }
+	done Plan
+}
+
+func (g AbortRotation) after(done Plan) Goal {
+	g.done = done
+	return g
+}
 
 func (g AbortRotation) next(s *health.Snapshot) Stage {
 	r := rotationOf(s, g.done)
@@ -153,6 +161,7 @@ func (g AbortRotation) next(s *health.Snapshot) Stage {
 		return r.Stage
 	}
 	r.warnOfOutdated(s.Outdated(r.keys.Old))
+	r.addIf(!g.AllowOutdated && !s.RotationAborts() && slices.ContainsFunc(r.voters, overlaps), VerifyBalancerKeys{})
 	r.dropOthers(r.keys.Old)
 	r.add(VerifyRevoked{Kept: r.keys.Old.CA, AllowOutdated: true})
 	return r.end(k0s.RotateAbort)
@@ -186,11 +195,15 @@ func rotationOf(s *health.Snapshot, done Plan) *rotation {
 		r.refuse(health.NotServing(s, filter(r.Scope.Members, func(m etcd.Member) bool { return !m.Idle() })...)...)
 		r.refuse(health.LeaderChange(s).Without(health.ChartsDiffer).Errors()...)
 		r.refuse(s.Identity().CheckWorkers(s.Workers...)...)
+		// Each controller issues certificates, which have to be valid on the others.
+		r.refuse(health.CheckClocks((&health.Snapshot{Controllers: r.voters}).Hosts()).Errors()...)
 	}
 	for _, w := range filter(s.Workers, func(w worker) bool { return !r.mayChange(w) && !s.WorkerOutOfService(w) }) {
 		r.Scope.Ignored = append(r.Scope.Ignored, HostOf(w.Host))
 	}
-	r.add(ResumeKeys{changeKeys(s, filter(r.voters, isPending), recordedUse)})
+	pending := filter(r.voters, isPending)
+	r.add(ResumeKeys{changeKeys(s, pending, recordedUse)})
+	r.addIf(slices.ContainsFunc(pending, func(c controller) bool { return c.CA != recordedUse(c).Signs }), Reconnect{})
 	return r
 }
 
@@ -202,6 +215,7 @@ func reviveKeys(s *health.Snapshot, stage *Stage) {
 }
 
 func isPending(c controller) bool         { return c.Keys.Rotation != nil && c.Keys.Rotation.Pending }
+func overlaps(c controller) bool          { return c.Keys.Overlaps() }
 func recordedUse(c controller) k0s.KeyUse { return c.Keys.Rotation.KeyUse }
 
 func signsOther(set k0s.KeySet) func(controller) bool {
@@ -213,7 +227,8 @@ func (r *rotation) isDecided() bool { return len(r.Problems)+len(r.Actions) > 0 
 
 // trustBoth reports whether a controller has yet to trust both sets, and plans that.
 func (r *rotation) trustBoth() bool {
-	due := filter(r.voters, func(c controller) bool { return !c.Keys.Overlaps() })
+	due := filter(r.voters, func(c controller) bool { return !overlaps(c) })
+	r.addIf(len(due) > 0, ReservedServers) // a load balancer that was down may still drain a controller
 	r.add(
 		CopyKeys{on(filter(due, func(c controller) bool { return c.Keys.Rotation == nil }))},
 		TrustKeys{changeKeys(r.s, due, func(c controller) k0s.KeyUse { return k0s.KeyUse{Signs: c.CA, Trust: k0s.TrustsBoth} })},
@@ -227,6 +242,7 @@ func (r *rotation) trustBoth() bool {
 func (r *rotation) switchControllers(to k0s.KeySet) bool {
 	due := filter(r.voters, signsOther(to))
 	r.addIf(len(due) > 0,
+		ReservedServers,
 		PublishCAs{CAs: []string{r.keys.Old.CA, r.keys.New.CA}},
 		RestartEarlyPods{},
 		MarkKubelets{nodesOf(r.s, on(r.voters, filter(r.s.Workers, r.mayChange)...), func(health.Host) bool { return true })},
@@ -256,10 +272,10 @@ func (r *rotation) dueKubelets(to k0s.KeySet) On {
 // switchClients gives the load balancers, kubeconfigs and these kubelets the CA that all controllers sign with. It reports
 // whether there are any such kubelets.
 func (r *rotation) switchClients(due On) bool {
-	r.add(HealthCheckCertificate, KubeconfigKeys)
-	r.addIf(len(due.Hosts) > 0,
+	r.add(
+		HealthCheckCertificate,
+		KubeconfigKeys,
 		SwitchKubelets{RenewKubelets: renewKubelets(r.s, due), BatchSize: batchSize(r.s, len(r.s.Workers))},
-		AwaitTokens{},
 	)
 	return len(due.Hosts) > 0
 }
@@ -278,7 +294,9 @@ func (r *rotation) warnOfOutdated(o health.Outdated) {
 	if o.String() != "" {
 		r.warn("these may stop working:\n" + o.String())
 	}
-	isOutdated := func(w worker) bool { return slices.ContainsFunc(o.Hosts, func(h health.Host) bool { return h.ID == w.ID }) }
+	isOutdated := func(w worker) bool {
+		return slices.ContainsFunc(o.Hosts, func(h health.Host) bool { return h.ID == w.ID })
+	}
 	if len(o.Unlisted) > 0 || slices.ContainsFunc(r.s.Workers, isOutdated) {
 		r.warn(fmt.Sprintf("kubelets on those hosts may accept the retired keys until `%s` has updated them",
 			r.s.Selection.Suggest("kubectl ha apply")))
@@ -287,8 +305,9 @@ func (r *rotation) warnOfOutdated(o health.Outdated) {
 
 // dropOthers makes the cluster refuse the other set. Some more actions can run once it does.
 func (r *rotation) dropOthers(kept k0s.KeySet, more ...Action) {
-	due := filter(r.voters, func(c controller) bool { return c.Keys.Overlaps() })
+	due := filter(r.voters, overlaps)
 	r.addIf(r.keys.Encrypts && len(due) > 0, EncryptAgain{})
+	r.addIf(len(due) > 0 && len(r.s.Objects.Nodes) > 0 && !r.s.RotationFinishes() && !r.s.RotationAborts(), AwaitTokens{})
 	r.add(
 		DropKeys{changeKeys(r.s, due, func(controller) k0s.KeyUse { return k0s.KeyUse{Signs: kept.CA, Trust: k0s.TrustEnded} })},
 		PublishCAs{CAs: []string{kept.CA}},

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"testing"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/k0s"
@@ -20,7 +21,7 @@ func rotatedTo(id string, change func(draft), want ...string) goalCase {
 
 // rotated returns a case in which ha rotate start has succeeded.
 func rotated(change func(draft), want ...string) goalCase {
-	return rotatedTo("await-tokens", change, want...)
+	return rotatedTo("switch-kubelets", change, want...)
 }
 
 func (d draft) loseWorker() { d.Workers[0].SSH, d.Workers[0].CA = noRoute("w1"), "" }
@@ -41,6 +42,7 @@ func TestStartRotation(t *testing.T) {
 			"restart-early-pods", "switch-keys(cp2 cp3 cp1)", "issue-certificate", "switch-kubelets(w1)", "!drop-keys"),
 		"a worker is down":     withDrift(draft.loseWorker, "switch-keys", "incomplete", "!switch-kubelets"),
 		"a controller is down": withDrift(func(d draft) { d.stop(2) }, "refuse", "!create-keys"),
+		"a wrong clock":        withDrift(func(d draft) { d.cp(2).ClockOffset = time.Hour }, "refuse", "clock", "!create-keys"),
 		"nothing is left":      rotated(nil, "!trust-keys", "!switch-keys", "!switch-kubelets"),
 		"a kubelet has yet to restart": rotated(func(d draft) { d.Objects.Nodes[0].AwaitsRestart = true },
 			"switch-kubelets(w1)"),
@@ -59,12 +61,14 @@ func TestStartRotation(t *testing.T) {
 
 func TestFinishRotation(t *testing.T) {
 	goalCases{
-		"no rotation":          withDrift(nil, "nothing"),
-		"start hasn't":         rotatedTo("trust-keys", nil, "refuse", "rotate start"),
-		"nothing is outdated":  rotated(nil, "drop-keys(cp2 cp3 cp1)", "delete-join-tokens", "verify-revoked", "delete-keys", "save-backup"),
-		"the kubelets are due": rotatedTo("reconnect", nil, "switch-kubelets(w1)", "stage 2", "drop-keys"),
-		"an old pod":           rotated(havePods(webPod), "refuse", "shop/web", "--restart-workloads"),
-		"a worker is down":     rotated(draft.loseWorker, "refuse", "w1"),
+		"no rotation":             withDrift(nil, "nothing"),
+		"start hasn't":            rotatedTo("trust-keys", nil, "refuse", "rotate start"),
+		"nothing is outdated":     rotated(nil, "drop-keys(cp2 cp3 cp1)", "delete-join-tokens", "verify-revoked", "delete-keys", "save-backup"),
+		"the kubelets are due":    rotatedTo("reconnect", nil, "switch-kubelets(w1)", "stage 2", "drop-keys"),
+		"an old pod":              rotated(havePods(webPod), "refuse", "shop/web", "--restart-workloads"),
+		"a worker is down":        rotated(draft.loseWorker, "refuse", "w1"),
+		"a pod of a removed Node": rotated(havePods(kube.OutdatedPod{Name: "proxy", Node: "w9"}), "drop-keys"),
+		"right after start":       rotated(nil, "verify-balancer-keys", "await-tokens", "drop-keys"),
 		"a kubelet has kept its key": rotated(func(d draft) { d.Workers[0].PreviousKey = true },
 			"switch-kubelets(w1)", "stage 2", "drop-keys"),
 		"an old token": rotated(func(d draft) { d.Objects.TokenSecrets = []kube.TokenSecret{{Name: "ci/deployer"}} },
@@ -97,7 +101,12 @@ func TestAbortRotation(t *testing.T) {
 		}, "delete-keys", "!drop-keys"),
 		"after start":      rotated(nil, "switch-keys", "switch-kubelets(w1)", "drop-keys", "!delete-join-tokens"),
 		"finish has begun": rotated(func(d draft) { d.runUntil(FinishRotation{}, "drop-keys") }, "refuse", "rotate finish"),
+		"interrupted before the last controller went back": rotatedTo("trust-keys", func(d draft) {
+			c := d.cp(1)
+			c.Keys, c.CA = c.Keys.Using(c.Keys.Rotation.KeyUse, true), d.Rotation().New.CA
+		}, "resume-keys(cp1)", "reconnect", "verify-balancer-keys", "await-tokens", "drop-keys", "!switch-keys"),
 	}.run(t, AbortRotation{})
+	goalCases{"a load balancer may be down": rotated(nil, "drop-keys", "!verify-balancer-keys")}.run(t, AbortRotation{AllowOutdated: true})
 }
 
 func TestRepairOfAWorkerThatHasMissedARotation(t *testing.T) {

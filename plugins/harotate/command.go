@@ -60,7 +60,8 @@ func New(streams genericiooptions.IOStreams) *cobra.Command {
 			&startOptions{sharedOptions: shared()}),
 		subcommand(k0s.RotateFinish, "Stop trusting the old keys, and prove that they're refused",
 			&finishOptions{sharedOptions: shared()}),
-		subcommand(k0s.RotateAbort, "Go back to the old keys, and stop trusting the new ones", &abortOptions{shared()}))
+		subcommand(k0s.RotateAbort, "Go back to the old keys, and stop trusting the new ones",
+			&abortOptions{sharedOptions: shared()}))
 	cli.DeclareSubcommandFlags(command)
 	return command
 }
@@ -176,8 +177,11 @@ func (o *finishOptions) addFlags(flags *pflag.FlagSet) {
 		"evict the pods that started before the new CA was published, within their PodDisruptionBudgets")
 	flags.BoolVar(&o.goal.DeleteEmptyDirData, "delete-emptydir-data", false,
 		"also delete pods with data in emptyDir volumes")
-	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false,
-		"continue even if pods, tokens or hosts may still need the old keys")
+	addAllowOutdated(flags, &o.goal.AllowOutdated)
+}
+
+func addAllowOutdated(flags *pflag.FlagSet, value *bool) {
+	flags.BoolVar(value, "allow-outdated", false, "continue even if pods, tokens or hosts may still need the retired keys")
 }
 
 // Run finishes the rotation.
@@ -187,9 +191,17 @@ func (o *finishOptions) Run(ctx context.Context) error {
 		"would bring them back.")
 }
 
-type abortOptions struct{ sharedOptions }
+type abortOptions struct {
+	sharedOptions
+	goal plan.AbortRotation
+}
+
+func (o *abortOptions) addFlags(flags *pflag.FlagSet) {
+	o.sharedOptions.addFlags(flags)
+	addAllowOutdated(flags, &o.goal.AllowOutdated)
+}
 
 // Run aborts the rotation.
 func (o *abortOptions) Run(ctx context.Context) error {
-	return o.run(ctx, plan.AbortRotation{}, "The cluster has its old keys again. Kubeconfigs from the new ones no longer work.")
+	return o.run(ctx, o.goal, "The cluster has its old keys again. Kubeconfigs from the new ones no longer work.")
 }

@@ -146,13 +146,17 @@ func (r *round) rebooting() command {
 // starts one. It only aborts that in the same round, because then the clients still have the old keys.
 func (r *round) rotating(subcommand string) command {
 	rotate := func(args ...string) command {
-		return command{plugin: haRotate, args: append(args, "--yes"), takes: 2 * time.Minute, stops: 1}
+		return command{plugin: haRotate, args: append(args, "--yes"), takes: time.Duration(len(r.members)) * time.Minute, stops: 1}
 	}
 	if r.sh(r.members[0], "ls /var/lib/k0s/pki | grep -x rotation || :") != "" {
 		return rotate("finish", "--restart-workloads")
 	}
 	if subcommand == "abort" {
-		r.succeed(rotate("start"))
+		if moment := pick(r.random, []string{"", "", "publish-cas", "reconnect"}); moment != "" {
+			r.killedAt(moment, haRotate, "start", "--yes")
+		} else {
+			r.succeed(rotate("start"))
+		}
 	}
 	return rotate(subcommand)
 }

@@ -151,7 +151,7 @@ func (r *run) executeRotation(action plan.Action) error {
 	case plan.BackUpAfterRotation:
 		return write(func(*host) k0s.Keys { return k0s.Keys{}.With(r.state.Identity().CAs...) })
 	case plan.BackUpBeforeRotation, plan.VerifyKubelets, plan.PublishCAs, plan.RestartEarlyPods, plan.Reconnect,
-		plan.AwaitTokens, plan.PruneExtensionCAs: // the world has no pods
+		plan.AwaitTokens, plan.PruneExtensionCAs, plan.VerifyBalancerKeys: // the world has no pods or health checks
 		_, err := r.read()
 		return err
 	}

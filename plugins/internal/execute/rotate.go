@@ -8,6 +8,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/backup"
+	"github.com/kubectl-ha/kubectl-ha/plugins/internal/loadbalancer"
 	"github.com/kubectl-ha/kubectl-ha/plugins/internal/rotate"
 )
 
@@ -35,6 +36,8 @@ func (e *Executor) rotationStep(action plan.Action) step.Step {
 		return step.Step{ReadOnly: true, Run: e.reconnect}
 	case plan.SwitchKubelets:
 		return rotate.SwitchKubelets(cp, a, e.machines(a.Hosts))
+	case plan.VerifyBalancerKeys:
+		return loadbalancer.VerifyCertificates(e.lb)
 	case plan.AwaitTokens:
 		return rotate.AwaitTokens()
 	case plan.RestartWorkloads:

@@ -11,6 +11,7 @@ import (
 	"github.com/kubectl-ha/kubectl-ha/pkg/config"
 	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
+	"github.com/kubectl-ha/kubectl-ha/pkg/pki"
 	"github.com/kubectl-ha/kubectl-ha/pkg/shell"
 	"github.com/kubectl-ha/kubectl-ha/pkg/step"
 )
@@ -32,6 +33,7 @@ func (h *HAProxyMachine) readCertificate(ctx context.Context) error {
 		h.expires = now.Add(left)
 	}
 	h.issuer, _ = kube.Fingerprint(authority) // an invalid one is replaced
+	h.mismatched = pki.HasOtherIssuer(client, authority)
 	return nil
 }
 
@@ -39,7 +41,7 @@ func (h *HAProxyMachine) readCertificate(ctx context.Context) error {
 func (h *HAProxyMachine) checkCertificate(isOurs func(ca string) bool) {
 	left := time.Until(h.expires)
 	h.certified = left > 0 && isOurs(h.issuer) // a reinstalled cluster has a different CA
-	h.renew = h.certified && left < renewBefore
+	h.renew = h.certified && (left < renewBefore || h.mismatched)
 }
 
 // Issuer creates a client certificate for HAProxy's health checks. It returns the certificate with its key, and the CA
@@ -77,6 +79,17 @@ func IssueCertificate(lb *LoadBalancer, issue Issuer, servers Servers) step.Step
 			return lb.configure(ctx, servers)
 		},
 	})
+}
+
+// VerifyCertificates carries out plan.VerifyBalancerKeys.
+func VerifyCertificates(lb *LoadBalancer) step.Step {
+	return lb.onHosts(step.Step{ReadOnly: true, Run: func(context.Context) error {
+		if failed := lb.failedHosts(); len(failed) > 0 && lb.Config.Check == config.CheckReadyz {
+			return fmt.Errorf("the load balancer %s may have missed its new certificate, and would then reach no controller: "+
+				"bring it back, and run the same command again. If it stays off, add --allow-outdated", failed[0].Entry.Conn)
+		}
+		return nil
+	}})
 }
 
 // NeedsCertificate reports whether an HAProxy has no valid client certificate, or one that expires soon.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
@@ -102,6 +103,21 @@ func TestCheckCertificate(t *testing.T) {
 				t.Errorf("certified %v, renew %v", h.certified, h.renew)
 			}
 		})
+	}
+}
+
+// During a rotation, the cluster accepts both CAs, so each file on its own looks valid.
+func TestCertificateFromTheOtherCAIsRenewed(t *testing.T) {
+	ca := machinetest.NewAuthority(t).PEM // it has signed itself
+	for client, want := range map[string]bool{ca: false, machinetest.ClientCertificate(t, 365): true} {
+		w := machinetest.New(t, machinetest.ClusterFile)
+		files := w.Hosts["10.10.4.10"].Files
+		files["/etc/kubectl-ha/ca.crt"], files["/etc/kubectl-ha/client.pem"] = ca, client
+		h := balanced(t, w).Hosts[0]
+		h.expires = time.Now().Add(2 * renewBefore)
+		if h.checkCertificate(func(string) bool { return true }); h.needsCertificate() != want {
+			t.Errorf("got %t, want %t", !want, want)
+		}
 	}
 }
 

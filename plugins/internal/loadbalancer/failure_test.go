@@ -53,6 +53,9 @@ func TestFailedLoadBalancer(t *testing.T) {
 			if warned := strings.Count(w.Said(), "continuing without this load balancer"); c.want && warned != 1 || !c.want && warned != 0 {
 				t.Errorf("warned %d times", warned)
 			}
+			if err := VerifyCertificates(lb).Run(t.Context()); (err != nil) != c.want {
+				t.Errorf("before a rotation drops keys: got %v", err)
+			}
 
 			delete(w.Hosts, "10.10.4.10")
 			lb = New(w.Settings, w.File.LoadBalancer)

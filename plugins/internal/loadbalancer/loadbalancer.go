@@ -40,15 +40,16 @@ type HAProxyMachine struct {
 	Facts   *host.Facts
 	Problem error // why it couldn't be inspected
 
-	cfg       []byte            // HAProxy's configuration file during the inspection; nil if there is none
-	virtual   []netip.Addr      // in our file for keepalived, during the inspection
-	adoption  *haproxy.Adoption // existing sections that the managed block would replace; see FindSections
-	adoptable bool              // the user has agreed to that
-	issuer    string            // fingerprint of the CA next to its client certificate
-	expires   time.Time         // when that certificate ends; zero if there is none
-	certified bool              // it has a valid client certificate from this cluster for its health checks
-	renew     bool              // that certificate expires soon
-	failed    atomic.Bool       // it's unreachable, and another host has confirmed that it serves no clients
+	cfg        []byte            // HAProxy's configuration file during the inspection; nil if there is none
+	virtual    []netip.Addr      // in our file for keepalived, during the inspection
+	adoption   *haproxy.Adoption // existing sections that the managed block would replace; see FindSections
+	adoptable  bool              // the user has agreed to that
+	issuer     string            // fingerprint of the CA next to its client certificate
+	expires    time.Time         // when that certificate ends; zero if there is none
+	mismatched bool              // that certificate isn't from that CA, because a run was interrupted between the two files
+	certified  bool              // it has a valid client certificate from this cluster for its health checks
+	renew      bool              // that certificate has to be replaced anyway
+	failed     atomic.Bool       // it's unreachable, and another host has confirmed that it serves no clients
 
 	latest atomic.Pointer[haproxy.Current] // that Health has read; nil if that failed
 

@@ -11,6 +11,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/kubectl-ha/kubectl-ha/pkg/haproxy"
 	"github.com/kubectl-ha/kubectl-ha/pkg/health"
 	"github.com/kubectl-ha/kubectl-ha/pkg/kube"
 	"github.com/kubectl-ha/kubectl-ha/test/lab"
@@ -146,4 +147,27 @@ END`)
 		}
 	}
 	s.checkRotated(left...)
+}
+
+// TestRotateWithFailedBalancers aborts a rotation while one load balancer is down, and the other has a half-written certificate.
+func TestRotateWithFailedBalancers(t *testing.T) {
+	s := newSite(t, "guide", secondBalancer)
+	s.write(clusterFile{members: controller(guide...), balancers: []string{loadBalancer, secondBalancer}, address: s.virtualAddress()})
+	s.mustInit()
+	old := s.keepCredentials()
+	s.sh(loadBalancer, "cp "+haproxy.DefaultCAFile+" /root/old.crt")
+	s.ha(haRotate, 0, "start")
+	retired := s.keepCredentials()
+
+	s.sh(loadBalancer, "cp /root/old.crt "+haproxy.DefaultCAFile)
+	s.must(s.host(secondBalancer).Kill(t.Context()))
+	s.says(s.ha(haRotate, 1, "abort"), "--allow-outdated")
+	s.ha(haRotate, 0, "abort", "--allow-outdated")
+	old.check(true)
+	retired.check(false)
+
+	s.must(s.host(secondBalancer).Start(t.Context()))
+	s.says(s.status(1), "kubectl ha apply")
+	s.apply(0)
+	s.checkRotated(guide...)
 }

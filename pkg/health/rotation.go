@@ -230,12 +230,13 @@ func (d *diagnosis) unfinishedKeys(c Controller) *Finding {
 }
 
 func (d *diagnosis) retiredKubelet(h Host) Finding {
-	f := finding(KubeletOutdated, Problem, h.Name, "the kubelet has a CA that the cluster no longer uses on "+theHosts)
 	if h.Kubelet.Node == "" && d.lacksNode(h) {
-		return f.detail("Nothing proves which Node it had, so it has to join again. It keeps its data.\n"+
-			"Only do that if you trust the host. With a join token, it can get a certificate for any Node.").
+		return finding(KubeletOutdated, Problem, h.Name, "the kubelet has retired keys and no Node on "+theHosts).
+			detail("Nothing proves which Node it had, so it has to join again. It keeps its data.\n"+
+				"Only let it join if you trust the host. With a join token, it can get a certificate for any Node.").
 			fix(removeCredentials(h), d.command("", "apply"))
 	}
-	return f.detail("It has missed a rotation of the keys, or a restore. It keeps its pods and data.").
+	return finding(KubeletOutdated, Problem, h.Name, "the kubelet has a CA that the cluster no longer uses on "+theHosts).
+		detail("It has missed a rotation of the keys, or a restore. It keeps its pods and data.").
 		fix(d.command("To give it the present one", "apply"))
 }

@@ -46,6 +46,7 @@ func (g StartRotation) next(s *health.Snapshot) Stage {
 		return refuse(tooLate(s))
 	case r.keys == nil:
 		r.Checks = append(r.Checks, KeysCanBeReplaced)
+		r.add(HealthCheckCertificate) // without a valid one, HAProxy can't tell when a restarted controller is ready
 		r.add(BackUpBeforeRotation{}, CreateKeys{On: On{[]Host{r.Scope.Seed}}, Encrypts: g.Encrypts, CA: g.CA})
 		return r.Stage
 	case g.Encrypts && !r.keys.Encrypts, g.CA != "" && g.CA != r.keys.New.CA:

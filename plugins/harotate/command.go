@@ -177,11 +177,8 @@ func (o *finishOptions) addFlags(flags *pflag.FlagSet) {
 		"evict the pods that started before the new CA was published, within their PodDisruptionBudgets")
 	flags.BoolVar(&o.goal.DeleteEmptyDirData, "delete-emptydir-data", false,
 		"also delete pods with data in emptyDir volumes")
-	addAllowOutdated(flags, &o.goal.AllowOutdated)
-}
-
-func addAllowOutdated(flags *pflag.FlagSet, value *bool) {
-	flags.BoolVar(value, "allow-outdated", false, "continue even if pods, tokens or hosts may still need the retired keys")
+	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false,
+		"continue even if pods, tokens or hosts may still need the old keys")
 }
 
 // Run finishes the rotation.
@@ -198,7 +195,7 @@ type abortOptions struct {
 
 func (o *abortOptions) addFlags(flags *pflag.FlagSet) {
 	o.sharedOptions.addFlags(flags)
-	addAllowOutdated(flags, &o.goal.AllowOutdated)
+	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false, "continue even if a load balancer is down")
 }
 
 // Run aborts the rotation.

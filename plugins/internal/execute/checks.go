@@ -134,7 +134,7 @@ func (e *Executor) check(ctx context.Context, c plan.Check, stage plan.Stage) []
 		e.warnOfDrift(ctx)
 		return nil
 	case plan.BalancersAreConfigured:
-		return e.checkBalancersAreConfigured()
+		return e.checkBalancersAreConfigured(ctx)
 	case plan.HostsRunOurK0s:
 		return slices.Concat(preflight.Installations(cp), preflight.Controllers(cp), preflight.Workers(ctx, cp, cp.Workers()))
 	case plan.HostsCanLeave:

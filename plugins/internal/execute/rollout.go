@@ -2,6 +2,7 @@ package execute
 
 import (
 	"context"
+	"slices"
 
 	"github.com/kubectl-ha/kubectl-ha/pkg/node"
 	"github.com/kubectl-ha/kubectl-ha/pkg/plan"
@@ -58,8 +59,8 @@ func (e *Executor) observeForGoal(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (e *Executor) checkBalancersAreConfigured() []error {
+func (e *Executor) checkBalancersAreConfigured(ctx context.Context) []error {
 	lb := e.lb
 	lb.WarnOfDown()
-	return append(lb.Problems(), lb.CheckConfigured()...)
+	return slices.Concat(lb.Problems(), lb.CheckConfigured(), lb.CheckNotTaken(ctx, e.cp.State.Identity()))
 }

@@ -85,7 +85,7 @@ func IssueCertificate(lb *LoadBalancer, issue Issuer, servers Servers) step.Step
 func VerifyCertificates(lb *LoadBalancer) step.Step {
 	return lb.onHosts(step.Step{ReadOnly: true, Run: func(context.Context) error {
 		if failed := lb.failedHosts(); len(failed) > 0 && lb.Config.Check == config.CheckReadyz {
-			return fmt.Errorf("the load balancer %s may have missed its new certificate, and would then reach no controller: "+
+			return fmt.Errorf("the load balancer %s has failed, and may still use the retired keys: "+
 				"bring it back, and run the same command again. If it stays off, add --allow-outdated", failed[0].Entry.Conn)
 		}
 		return nil

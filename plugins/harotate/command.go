@@ -177,8 +177,11 @@ func (o *finishOptions) addFlags(flags *pflag.FlagSet) {
 		"evict the pods that started before the new CA was published, within their PodDisruptionBudgets")
 	flags.BoolVar(&o.goal.DeleteEmptyDirData, "delete-emptydir-data", false,
 		"also delete pods with data in emptyDir volumes")
-	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false,
-		"continue even if pods, tokens or hosts may still need the old keys")
+	addAllowOutdated(flags, &o.goal.AllowOutdated)
+}
+
+func addAllowOutdated(flags *pflag.FlagSet, value *bool) {
+	flags.BoolVar(value, "allow-outdated", false, "continue even if pods, tokens or hosts may still need the retired keys")
 }
 
 // Run finishes the rotation.
@@ -195,7 +198,7 @@ type abortOptions struct {
 
 func (o *abortOptions) addFlags(flags *pflag.FlagSet) {
 	o.sharedOptions.addFlags(flags)
-	flags.BoolVar(&o.goal.AllowOutdated, "allow-outdated", false, "continue even if a load balancer is down")
+	addAllowOutdated(flags, &o.goal.AllowOutdated)
 }
 
 // Run aborts the rotation.

@@ -82,6 +82,8 @@ func whyBroken(s *health.Snapshot, server Server) string {
 			return "etcd's data is damaged"
 		case !isVoter(c, s.Etcd.Members):
 			return "etcd has another address for it"
+		case isPending(c) && !c.Serving(): // it may only have some of its next keys
+			return "a change of its keys was interrupted"
 		}
 	}
 	switch {

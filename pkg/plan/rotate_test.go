@@ -109,6 +109,14 @@ func TestAbortRotation(t *testing.T) {
 	goalCases{"a load balancer may be down": rotated(nil, "drop-keys", "!verify-balancer-keys")}.run(t, AbortRotation{AllowOutdated: true})
 }
 
+func TestMaintenanceAfterAnInterruptedChangeOfKeys(t *testing.T) {
+	goalCases{"k0s is stopped": rotatedTo("trust-keys", func(d draft) {
+		d.cp(3).Keys = d.cp(3).Keys.Using(d.Rotation().KeyUse, true)
+		d.stop(3)
+		d.markAs("cp3", health.MaintenanceMark)
+	}, "incomplete: cp3", "unmark", "!put-back")}.run(t, EndMaintenance{Host: "cp3"})
+}
+
 func TestRepairOfAWorkerThatHasMissedARotation(t *testing.T) {
 	missed := func(change func(draft), want ...string) goalCase {
 		return rotated(func(d draft) {

@@ -178,6 +178,8 @@ func (w *world) advanceJoin(h *host) bool {
 	switch {
 	case api == nil:
 		return false
+	case api.signs() != h.token.ca: // port 9443 doesn't send the chain to the other CA (k0s v1.36.3, cmd/api/api.go)
+		return false
 	case h.ca != api.ca || h.signs() != h.token.ca:
 		h.receiveKeys(api.ca, h.token.ca)
 	case api.data.memberAt(h.loaded.address).id != 0, !w.allVotersFollow(api.leader),
